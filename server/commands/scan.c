@@ -105,6 +105,7 @@ static void cmd_scan(struct call *call) {
 
 struct keys_task {
     struct task task;
+    bool may_await_room;       /* if it does not fit at once, it begins again as a task */
     struct feed_listener feed; /* has an owner only if KEYS runs in slices */
     struct map changed;        /* keys ahead of the cursor, to &existed or &skipped */
     struct keytable *tables;   /* as the walk began, so SWAPDB does not matter; NULL: it must begin again */
@@ -281,6 +282,11 @@ static bool keys_step(struct task *task, struct keyspace *ks) {
         working_hold(&ks->working, &task->memory, resp_writer_memory(&k->found));
         if (!at_once) return false;
     }
+    if (verdict == WORKING_REFUSE && k->may_await_room) {
+        ks->working.refusals--;
+        keys_restart(task, ks);
+        return false;
+    }
     struct resp_writer *reply = &task->session->reply;
     if (verdict == WORKING_REFUSE) {
         resp_error(reply, WORKING_MEMORY_ERROR);
@@ -311,18 +317,18 @@ static void cmd_keys(struct call *call) {
 
     bool to_the_end = (call->flags & CALL_IN_EXEC) || (call->session->flags & SESSION_INTERNAL);
     const struct working_memory *memory = &call->keyspace->working;
-    bool may_have_to_wait = memory->growth_bytes || memory->bytes > working_free_bytes(memory);
-    if ((database_count(call->db) > KEYS_AT_ONCE_MAX || may_have_to_wait) && !to_the_end) {
-        k->feed = (struct feed_listener){.owner = k,
-                                         .before = keys_before,
-                                         .after = keys_after,
-                                         .replaced = keys_replaced,
-                                         .slots_changed = keys_slots_changed};
-        feed_listen(call->keyspace, &k->feed);
-        task_start(call->keyspace, &k->task, call->session);
-        return;
-    }
-    keys_step(&k->task, call->keyspace);
+    bool may_have_to_wait = memory->bytes > working_free_bytes(memory);
+    bool at_once = to_the_end || (database_count(call->db) <= KEYS_AT_ONCE_MAX && !may_have_to_wait);
+    k->may_await_room = memory->growth_bytes && !to_the_end;
+    if (at_once && keys_step(&k->task, call->keyspace)) return;
+    k->may_await_room = false;
+    k->feed = (struct feed_listener){.owner = k,
+                                     .before = keys_before,
+                                     .after = keys_after,
+                                     .replaced = keys_replaced,
+                                     .slots_changed = keys_slots_changed};
+    feed_listen(call->keyspace, &k->feed);
+    task_start(call->keyspace, &k->task, call->session);
 }
 
 const struct command_binding scan_bindings[] = {
