@@ -192,7 +192,8 @@ void client_close_soon(struct client *c, const char *why) {
 }
 
 void client_failed(struct client *c, const char *why) {
-    if (!(c->state & CLIENT_LOST) && !client_is_held_briefly(c)) {
+    if (!(c->state & CLIENT_LOST) && !(c->session.flags & SESSION_LEFT_IN_HOLD) &&
+        !client_is_held_briefly(c)) {
         client_close_soon(c, why);
         return;
     }

@@ -174,7 +174,7 @@ void client_tell_of_replies(struct client *c) {
     buf_deinit(&line);
 }
 
-#define LATE_MS    500
+#define LATE_MS    2000 /* a send to a slow reader ends only when much of the kernel's buffer has drained */
 #define STALLED_MS 5000
 
 /* The server waits for it to read, and it may be waiting to send. */

@@ -491,7 +491,8 @@ static void flush(struct client *c) {
     if (unlikely(c->session.flags & SESSION_CLOSE_NOW)) return;
     if (unlikely(c->state & CLIENT_EOF)) {
         if (!client_is_served(c)) c->session.flags |= SESSION_CLOSE_AFTER_REPLY;
-        if (hold_is_brief(c->net->exec, &c->session)) c->session.flags |= SESSION_LEFT_IN_HOLD;
+        if (!c->session.marks_errors && hold_is_brief(c->net->exec, &c->session))
+            c->session.flags |= SESSION_LEFT_IN_HOLD;
     }
     if (likely(!exec_session_has_yielded(c->net->exec, &c->session)) || exec_is_listening(c->net->exec))
         collect(c); /* else it is still being written */
