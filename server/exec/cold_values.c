@@ -444,11 +444,6 @@ static void hide_if_cold(void *call, const struct key_use *use) {
     if (key_entry(&ref)) key_delete(c, &ref);
 }
 
-static const char *stop_at_damage(struct exec *x, const char *error) {
-    if (error && x->keyspace->trial && x->keyspace->trial->stops_at_damage) exec_trial_stop(x, error);
-    return error;
-}
-
 const char *cold_values_load(struct exec *x, const struct call *call) {
     struct keyspace *ks = x->keyspace;
     struct command_words words = {call->spec, call->argv, call->argc, call->db->number};
@@ -463,7 +458,7 @@ const char *cold_values_load(struct exec *x, const struct call *call) {
         (long_command_may_await_values(call) ||
          (pass.count && evict_lasting_bytes(ks) - ks->disk_limit > (int64_t)disk_excess_bytes_max(ks) / 2)))
         exec_trial_forgo_undo(x);
-    if (likely(pass.count == 0) || pass.error) return stop_at_damage(x, pass.error);
+    if (likely(pass.count == 0) || pass.error) return trial_note_damage(ks->trial, pass.error);
     if (ks->trial && (ks->trial->may_await_values || ks->trial->failed)) {
         command_each_key(&words, ks->conf.databases, hide_if_cold, (void *)call);
         return NULL;
@@ -474,7 +469,7 @@ const char *cold_values_load(struct exec *x, const struct call *call) {
     if (!(call->flags & CALL_REPLAYED) && disk_excess_error(ks)) return disk_excess_error(ks);
     pass = (struct fetch_pass){ks, .mode = FETCH_BLOCKING};
     fetch_command(&pass, &words);
-    return stop_at_damage(x, pass.error);
+    return trial_note_damage(ks->trial, pass.error);
 }
 
 /* --- setup --- */

@@ -45,7 +45,7 @@ bool cold_values_are_overdue(const struct exec *x, const struct session *s);
 /* For a read whose reply does not fit. True: it is held, and comes again once other values have left. */
 bool cold_values_make_room_for_reply(struct exec *x, struct call *request, size_t bytes);
 bool cold_values_may_repeat(const struct exec *x, const struct call *request);
-/* Whether it should run on trial even if not, so that it is undone if a value cannot be read. */
+/* Whether it should run on trial even if it cannot be repeated, to be undone at a damaged value. */
 bool cold_values_want_trial(const struct exec *x, const struct call *request);
 /* Whether its request has been undone for values, which stay in memory only until its next run. */
 bool cold_values_are_kept_for(const struct exec *x, const struct session *s);

@@ -112,9 +112,11 @@ void exec_trial_forgo_repeat(struct exec *x) {
 }
 
 void exec_trial_forgo_undo(struct exec *x) {
-    const struct trial *t = x->keyspace->trial;
+    struct trial *t = x->keyspace->trial;
+    if (likely(t == NULL)) return;
     exec_trial_forgo_repeat(x);
-    if (t && t->is_optional && !t->failed) exec_trial_end(x);
+    t->stops_at_damage = false;
+    if (t->is_optional && !t->failed) exec_trial_end(x);
 }
 
 static bool uses_cursor(const struct call *call) {
@@ -147,9 +149,7 @@ void exec_trial_before_command(struct exec *x, const struct call *call) {
 }
 
 void exec_trial_stop(struct exec *x, const char *error) {
-    struct trial *t = x->keyspace->trial;
-    if (!t->failed) buf_append_str(&t->error, error);
-    t->failed = t->stopped = true;
+    trial_stop(x->keyspace->trial, error);
 }
 
 bool exec_trial_end(struct exec *x) {

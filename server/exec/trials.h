@@ -39,7 +39,8 @@ bool exec_trial_begin_for_values(struct exec *x, const struct call *call);
 void exec_trial_run_for_values(struct exec *x, struct call *call, command_handler *handler);
 /* From here on the request cannot be repeated for values on disk. If it awaits some, its trial stops. */
 void exec_trial_forgo_repeat(struct exec *x);
-/* The same. Otherwise an optional trial ends, and exec_trial_end then does nothing. */
+/* Nor is it undone for a damaged value. An optional trial that has not failed ends, and exec_trial_end then
+ * does nothing. */
 void exec_trial_forgo_undo(struct exec *x);
 /* The same if this command of a script or of EXEC cannot be undone. */
 void exec_trial_before_command(struct exec *x, const struct call *call);

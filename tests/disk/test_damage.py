@@ -708,7 +708,7 @@ def test_a_verification_that_meets_damage_heals_it(sandbox, index):
 
 @pytest.mark.parametrize("in_multi", [False, True])
 @pytest.mark.parametrize("call", ["call", "pcall"])
-@pytest.mark.parametrize("kind", ["repeated", "out-of-attempts", "function-with-data"])
+@pytest.mark.parametrize("kind", ["repeated", "out-of-attempts", "function-with-constants", "SORT"])
 def test_script_that_meets_a_damaged_value_is_undone(sandbox, call, in_multi, kind):
     server = sandbox.server(*ALL_COLD)
     fill(server, range(60))
@@ -717,11 +717,25 @@ def test_script_that_meets_a_damaged_value_is_undone(sandbox, call, in_multi, ki
     client.rpush("queue", name(3))
     script = "return redis.%s('GET', redis.call('LPOP', KEYS[1]))" % call
     request = ["EVAL", "for _, key in ipairs(ARGV) do assert(redis.call('GET', key)) end " + script, 1, "queue"]
+    if kind == "SORT":
+        request[1] = "redis.call('RPUSH', KEYS[1], 'more') return redis.%s('SORT', KEYS[1], 'ALPHA', 'GET', '*')" % call
     if kind == "out-of-attempts":
         request += [name(n) for n in range(10, 60)]
-    if kind == "function-with-data":
-        client.function_load("#!lua name=jobs\nlocal runs = 0 redis.register_function('take', function(KEYS) runs = runs + 1 %s end)" % script)
+    if kind == "function-with-constants":
+        client.function_load("#!lua name=jobs\nlocal a = {b = 1} redis.register_function('take', function(KEYS) assert(a.b) %s end)" % script)
         request[:2] = "FCALL", "take"
     with pytest.raises(redis.ResponseError, match="IOERR"):
         client.pipeline(transaction=in_multi).execute_command(*request).execute()
     assert client.lrange("queue", 0, -1) == [name(3)]
+
+
+def test_function_keeps_the_writes_that_its_variables_describe(sandbox):
+    server = sandbox.server(*ALL_COLD)
+    fill(server, range(10))
+    damage(server, name(3))
+    client = server.client()
+    client.function_load("#!lua name=ids\nlocal range = {} redis.register_function('reserve', function(_, args)"
+                         " range.last = redis.call('INCRBY', 'ids', 100) return redis.call('GET', args[1]) end)")
+    with pytest.raises(redis.ResponseError, match="IOERR"):
+        client.fcall("reserve", 0, name(3))
+    assert client.get("ids") == b"100"

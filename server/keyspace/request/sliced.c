@@ -4,6 +4,7 @@
 #include "common/base/clock.h"
 #include "common/base/fiber.h"
 #include "common/commands/across.h"
+#include "server/keyspace/disk/damage.h"
 #include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/disk/room.h"
 #include "server/keyspace/disk/spill.h"
@@ -67,7 +68,8 @@ static const char *fetch_between_slices(struct sliced *s, struct slice name) {
 static const struct entry *read_at_once(struct call *call, struct slice name, const char **error) {
     const struct entry *e = key_read_name(call, call->db, name, KEY_TOUCH);
     if (e == NULL || !entry_is_cold(e)) return e;
-    if (trial_await_value(call->keyspace->trial, call->db, name)) return NULL;
+    *error = trial_note_damage(call->keyspace->trial, damage_error(call->keyspace->disk, e));
+    if (*error || trial_await_value(call->keyspace->trial, call->db, name)) return NULL;
     spill_make_room(call->keyspace->disk);
     bool may_fail = !(call->flags & CALL_REPLAYED) && !(call->session->flags & SESSION_PRIMARY);
     if ((may_fail && (*error = disk_excess_error(call->keyspace))) ||

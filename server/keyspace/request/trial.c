@@ -3,6 +3,11 @@
 #include "server/keyspace/database.h"
 #include "server/value/value.h"
 
+void trial_stop(struct trial *t, const char *error) {
+    if (!t->failed) buf_append_str(&t->error, error);
+    t->failed = t->stopped = true;
+}
+
 /* --- deferring --- */
 
 struct deferred {
@@ -53,6 +58,11 @@ bool trial_await_value(struct trial *t, struct database *db, struct slice key) {
     buf_append(&t->awaited, &(struct awaited){db, key.len}, sizeof(struct awaited));
     buf_append_slice(&t->awaited, key);
     return t->failed = t->awaits_disk = true;
+}
+
+const char *trial_note_damage(struct trial *t, const char *error) {
+    if (error && t && t->stops_at_damage) trial_stop(t, error);
+    return error;
 }
 
 bool trial_next_awaited(const struct trial *t, size_t *at, struct database **db, struct slice *key) {

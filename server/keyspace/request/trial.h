@@ -46,6 +46,9 @@ struct trial {
     uint64_t large_copies; /* since the start of the server */
 };
 
+/* It fails with this error, unless it has failed before. */
+void trial_stop(struct trial *t, const char *error);
+
 /* --- deferring --- */
 
 typedef void trial_action(void *owner, int64_t number, const struct slice *argv, int argc);
@@ -61,6 +64,8 @@ void trial_run_deferred(struct trial *t);
 /* A command has met a cold value. True: the trial (which may be NULL) has failed, so the command may go on as
  * if the key were absent. */
 bool trial_await_value(struct trial *t, struct database *db, struct slice key);
+/* Returns the error of a value that cannot be read. Both arguments may be NULL. */
+const char *trial_note_damage(struct trial *t, const char *error);
 /* Begin with *at at 0. */
 bool trial_next_awaited(const struct trial *t, size_t *at, struct database **db, struct slice *key);
 

@@ -496,6 +496,14 @@ static void run_in_transaction(struct runner *r, lua_State *L, struct call *call
     if (trial_has_failed(call->keyspace)) follow_failed_trial(r, L);
 }
 
+/* A function is undone for a damaged value only while its library's variables are unchanged, because they may
+ * describe its keys. */
+static void follow_variables(struct runner *r, lua_State *L) {
+    if (likely(r->variables == 0) || r->variables == upvalues_digest(L, r->request->function)) return;
+    r->variables = 0;
+    exec_trial_forgo_undo(r->parts.exec);
+}
+
 int run_command(lua_State *L, bool raise) {
     struct runner *r = runner_of(L);
     int count = lua_gettop(L);
@@ -508,8 +516,10 @@ int run_command(lua_State *L, bool raise) {
     struct call call;
     exec_inner_prepare(&r->inner, &call, r->argv, count);
     const char *error = rejection_of(r, &call);
-    if (unlikely(call.keyspace->disk != NULL) && error == NULL)
+    if (unlikely(call.keyspace->disk != NULL) && error == NULL) {
+        follow_variables(r, L);
         error = cold_values_load(r->parts.exec, &call);
+    }
     if (trial_has_failed(call.keyspace)) follow_failed_trial(r, L);
     if (error) {
         lua_settop(L, 0);
@@ -827,12 +837,16 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     if (trial_has_failed(call->keyspace)) begin_look_ahead(r);
 
     lua_State *L = r->vm->L;
+    if (!may_repeat && call->keyspace->trial && (r->variables = upvalues_digest(L, q->function)) == 0)
+        exec_trial_forgo_undo(r->parts.exec);
     r->mark = resp_mark(call->reply);
     bool widened = keyspace_widen_room(call->keyspace, !r->read_only);
     lua_pushvalue(L, VM_SLOT_ON_ERROR);
     lua_pushvalue(L, VM_SLOT_RUN);
     int status = lua_pcall(L, 0, 0, -2);
     keyspace_restore_room(call->keyspace, widened);
+    follow_variables(r, L);
+    r->variables = 0;
     end(r);
     if (status != 0) {
         end_watch(r);
