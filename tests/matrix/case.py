@@ -86,6 +86,11 @@ class Case:
             self.check(group, "after the replica has lagged")
         if Condition.FAILOVER in self.conditions:
             group.settle().fail_over()
+        if {Condition.COMPRESSED, Condition.RESTRICTED, Condition.EXPIRING} <= set(self.conditions):
+            # Such a server compresses only what must fit, so plain strings may have taken the room of the expired keys.
+            self.maxmemory += self.maxmemory // 2
+            for server in group.servers:
+                set_maxmemory(server, self.maxmemory)
         with self.client(group.primary) as client:
             self.data.change(client)
         self.check(group, "at the end", reads_all=True)
