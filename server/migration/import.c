@@ -56,8 +56,11 @@ static bool leaves_headroom(struct import *im, uint64_t further_bytes) {
     return false;
 }
 
-static const char *limit_advice(const struct import *im) {
-    return im->parts->keyspace->lent ? "Raise 'memory' in the file" : "Raise maxmemory";
+static const char *limit_advice(const struct import *im, const char *for_disk) {
+    const struct keyspace *ks = im->parts->keyspace;
+    if (ks->disk_room == DISK_FAILS) return "Its disk takes no writes; see its log. Repair the disk";
+    if (for_disk) return for_disk;
+    return ks->lent ? "Raise 'memory' in the file" : "Raise maxmemory";
 }
 
 static bool fits(struct import *im) {
@@ -73,8 +76,8 @@ static bool fits(struct import *im) {
            lack.on_disk     ? "in memory and on disk"
            : lack.by_option ? "below maxmemory"
                             : "on its machine",
-           lack.on_disk     ? "Raise maxdisk"
-           : lack.by_option ? limit_advice(im)
+           lack.on_disk     ? limit_advice(im, "Raise maxdisk")
+           : lack.by_option ? limit_advice(im, NULL)
                             : "Add memory");
     return false;
 }
@@ -86,7 +89,7 @@ static void check_memory(struct import *im) {
         end_as(im, IMPORT_REFUSED,
                "not enough memory on the target: it reached maxmemory during the copy. %s, or "
                "move fewer slots",
-               im->parts->keyspace->disk ? "Raise maxdisk or maxmemory" : limit_advice(im));
+               limit_advice(im, im->parts->keyspace->disk ? "Raise maxdisk or maxmemory" : NULL));
 }
 
 /* --- replies --- */

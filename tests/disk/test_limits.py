@@ -156,6 +156,19 @@ def test_a_move_says_that_a_damaged_key_stops_it(sandbox):
     assert deployment.proxy.client().exists(*keys) == len(keys)
 
 
+def test_a_move_says_that_the_disk_of_its_target_fails(sandbox):
+    deployment = Deployment(sandbox, {"one": 1, "two": 1}, use_ctl=True, tolerant=True,
+                            server_options=[*OPTIONS, *CLUSTER_MODE]).start(replicate=False)
+    source = deployment.primary(group_of(deployment, "{tag}"))
+    for n in range(600):
+        source.run("SET", "{tag}%d" % n, os.urandom(50_000))
+    target = "two" if source is deployment.primary("one") else "one"
+    fail_writes(deployment.primary(target))
+    status, output = deployment.ctl("--yes", "move", target, source.run("CLUSTER", "KEYSLOT", "{tag}"))
+    assert status != 0 and "Its disk takes no writes" in output, output
+    assert source.run("DBSIZE") == 600
+
+
 def container_of(sandbox, limit_bytes):
     container = FakeContainer(sandbox.folder / "cgroup")
     if not shutil.which("unshare") or subprocess.run([*container.prefix(), "true"], check=False).returncode:
