@@ -8,6 +8,7 @@
  *
  * A claim that is not used soon is released, so no other hold and no slow client can keep the budget. */
 #include "server/exec/cold_values.h"
+#include "common/service/limits.h"
 #include "server/exec/exec_int.h"
 #include "server/exec/halt.h"
 #include "server/exec/long_commands.h"
@@ -59,6 +60,11 @@ struct cold_requests {
 
 size_t cold_values_budget(const struct keyspace *ks) {
     return (size_t)ks->disk_limit / BUDGET_SHARE;
+}
+
+bool cold_values_buffers_fill_machine(const struct keyspace *ks) {
+    return ks->machine_bytes && ks->account->used - (int64_t)disk_excess_bytes_max(ks) / 2 > ks->disk_limit &&
+           ks->account->used > (int64_t)limits_largest_maxmemory(ks->machine_bytes);
 }
 
 /* --- claims of sessions --- */

@@ -45,7 +45,8 @@ static bool may_wait(const struct call *call) {
  * to disk. */
 static bool keeps_many_values(const struct session *s) {
     const struct keyspace *ks = s->db->keyspace;
-    if (likely(ks->disk == NULL) || (s->flags & SESSION_READS_LATE && !disk_fills_machine(ks))) return false;
+    if (likely(ks->disk == NULL) || (s->flags & SESSION_READS_LATE && !cold_values_buffers_fill_machine(ks)))
+        return false;
     size_t most =
         ks->disk->replies_fill_memory ? WORKING_SMALL_BYTES : MAX(cold_values_budget(ks), KEPT_BYTES_MIN);
     return s->unsent_bytes + resp_writer_bytes(&s->reply) > most;

@@ -45,8 +45,7 @@ static void look_at_some(struct net *net, int64_t ticks, int64_t now_ms) {
         client_memory_note(c);
         if (unlikely(net->memory.is_short)) client_tell_of_replies(c);
         if (is_idle(net, c, now_ms)) client_close_soon(c, "Closing idle client");
-        client_note_late_reading(c);
-        client_close_if_stalled(c);
+        client_check_stall(c);
         if (c->soft_since_ms) client_check_output_limit(c);
         /* Who waits and has sent too much ahead is read from now and then all the same: behind it may be the
          * end of the connection. */

@@ -182,15 +182,16 @@ static bool is_stuck(const struct client *c) {
     return exec_awaits_reader(c->net->exec, &c->session) && io_stream_recv_paused(&c->stream);
 }
 
-void client_note_late_reading(struct client *c) {
+static void note_late_reading(struct client *c) {
     if (net_now_ms(c->net) - c->active_ms >= LATE_MS && is_stuck(c) && !client_is_shared(c))
         c->session.flags |= SESSION_READS_LATE;
 }
 
 /* A client that reads nothing may keep its replies for as long as no request needs their memory. */
-void client_close_if_stalled(struct client *c) {
+void client_check_stall(struct client *c) {
     struct net *net = c->net;
     const struct session *s = &c->session;
+    note_late_reading(c);
     if (net_now_ms(net) - c->active_ms < STALLED_MS) return;
     if ((s->flags & SESSION_NO_EVICT) || client_is_unlimited(c) || !io_stream_sending(&c->stream)) return;
     bool is_needed = exec_awaits_working_memory(net->exec) || !working_free_bytes(&net->keyspace->working);

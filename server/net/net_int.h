@@ -326,8 +326,7 @@ void net_memory_next_second(struct net *net);
 /* Logs one whose waiting replies take the room of keys; for each client, while memory is short. */
 void client_tell_of_replies(struct client *c);
 void client_set_ahead_bytes(struct client *c, size_t bytes); /* it has a query */
-void client_close_if_stalled(struct client *c);
-void client_note_late_reading(struct client *c);
+void client_check_stall(struct client *c);
 void net_exempt_abandoned_output(struct net *net);
 /* After maxmemory-clients changed. */
 bool net_memory_limit_changed(void *owner, struct conf_error *err);

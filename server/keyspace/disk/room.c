@@ -1,6 +1,5 @@
 /* See room.h. */
 #include "server/keyspace/disk/room.h"
-#include "common/service/limits.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/feed.h"
@@ -35,11 +34,6 @@ bool disk_is_exhausted(const struct keyspace *ks) {
 bool disk_is_nearly_exhausted(const struct keyspace *ks) {
     return ks->disk && ks->disk_room != DISK_FAILS && disk_room_bytes(ks) < RESERVE_BYTES &&
            evict_lasting_bytes(ks) > ks->disk_limit - ks->disk_limit / DISK_MARGIN_SHARE * 2;
-}
-
-bool disk_fills_machine(const struct keyspace *ks) {
-    return ks->machine_bytes && ks->account->used - (int64_t)disk_excess_bytes_max(ks) / 2 > ks->disk_limit &&
-           ks->account->used > (int64_t)limits_largest_maxmemory(ks->machine_bytes);
 }
 
 /* A change of what indexes cover: a new one in `a`, or a swap of `a` and `b`. */

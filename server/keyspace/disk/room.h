@@ -24,8 +24,6 @@ uint64_t disk_saved_bytes(const struct keyspace *ks);
 bool disk_is_exhausted(const struct keyspace *ks);
 /* Whether both are about to be full. */
 bool disk_is_nearly_exhausted(const struct keyspace *ks);
-/* Whether buffers have taken memory well over its limit, and close to that of the machine or container. */
-bool disk_fills_machine(const struct keyspace *ks);
 
 /* Whether memory can hold all keys and all indexed values once a new index of `db` covers these entries. It
  * judges by a sample of the keys. */

@@ -12,6 +12,7 @@
 #include "common/base/panic.h"
 #include "common/base/split_number.h"
 #include "common/service/limits.h"
+#include "server/exec/cold_values.h"
 #include "server/keyspace/disk/room.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/keys.h"
@@ -61,7 +62,7 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
 
 /* A sync of values on disk is long, and values make room for the buffered writes only up to maxmemory. */
 static bool sync_buffer_fills_machine(const struct keyspace *ks, uint64_t bytes) {
-    return ks->disk && bytes > disk_excess_bytes_max(ks) && disk_fills_machine(ks);
+    return ks->disk && bytes > disk_excess_bytes_max(ks) && cold_values_buffers_fill_machine(ks);
 }
 
 /* Snapshot and stream share the connection, so the stream alone cannot be left unread. The sync begins again
