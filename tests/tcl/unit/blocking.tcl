@@ -236,12 +236,13 @@ start_server {tags {blocking}} {
 
     test "a blocked command is counted once, when it is answered" {
         r config resetstat
-        lassign [waiting_clients {bzpopmin z 0} {bzpopmin z 0.05}] first second
+        lassign [waiting_clients {bzpopmin z 0}] first
         assert_equal {} [cmdrstat bzpopmin r]
         r zadd z 1 a
         $first read
         assert_match {*calls=1,*rejected_calls=0,failed_calls=0*} [cmdrstat bzpopmin r]
-        $second read
+        $first bzpopmin z 0.05
+        $first read
         assert_match {*calls=2,*rejected_calls=0,failed_calls=0*} [cmdrstat bzpopmin r]
         $first client id
         set id [$first read]
@@ -252,7 +253,6 @@ start_server {tags {blocking}} {
         assert_match {*calls=3,*rejected_calls=0,failed_calls=1*} [cmdrstat bzpopmin r]
         assert_match {*count=1*} [errorrstat UNBLOCKED r]
         $first close
-        $second close
     } {0} {since:7.2}
 
     test "CLIENT REPLY SKIP silences the command that waits" {
