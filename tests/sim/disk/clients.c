@@ -169,10 +169,18 @@ static struct connection *connection_of(struct clients *all, const struct call *
     return NULL;
 }
 
+/* The primary refuses it if it was delayed, because it could take an element that came after its client left.
+ */
+static bool is_abandoned_pop(struct connection *c, const struct call *call) {
+    return call->spec && call->spec->flags & COMMAND_BLOCKING &&
+           (!c->is_open || io_stream_closing(&c->stream));
+}
+
 static void note_call(struct connection *c, const struct call *call, int kind) {
     struct event o = {kind, c, .now_ms = call->now_ms};
     memcpy(o.code, call->reply->error_code, sizeof(o.code));
-    if ((kind == REFUSED || kind == REFUSED_IN_MULTI) && !world_excuses(c->all->world, o.code))
+    if ((kind == REFUSED || kind == REFUSED_IN_MULTI) && !is_abandoned_pop(c, call) &&
+        !world_excuses(c->all->world, o.code))
         world_fail(c->all->world, "%.*s gets %s without a reason", (int)call->argv[0].len, call->argv[0].ptr,
                    o.code);
     note(c->all, &o);
