@@ -156,10 +156,13 @@ start_server {tags {hash torc}} {
         test "EXEC fails when a watched hash lost a field - $encoding" {
             r del h
             r debug set-active-expire 0
-            r hset h a 1 b 2
-            r hpexpire h 20 FIELDS 1 a
-            r watch h
-            wait_for_condition 100 5 { [r hexists h a] == 0 } else { fail "a is still there" }
+            for {set ms 20} {![r hexists h a]} {incr ms $ms} {
+                r unwatch
+                r hset h a 1 b 2
+                r hpexpire h $ms FIELDS 1 a
+                r watch h
+            }
+            wait_for_condition 1000 5 { [r hexists h a] == 0 } else { fail "a is still there" }
             r multi
             r hget h b
             set reply [r exec]
