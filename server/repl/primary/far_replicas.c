@@ -51,7 +51,7 @@ static const struct record_member *member_of(const struct far_replicas *f, const
 /* --- output --- */
 
 static struct resp_writer *wire_of(const struct replica *replica) {
-    return replica->far->spool ? site_spool_input(replica->far->spool) : &replica->session->reply;
+    return replica->far->spool ? file_queue_input(replica->far->spool) : &replica->session->reply;
 }
 
 static void count_output(struct far_replicas *f, struct replica *replica, size_t bytes_before) {
@@ -96,19 +96,28 @@ static bool is_connection_full(const struct far_replicas *f, const struct replic
     return f->replicas->parts.unsent(replica->session) > SITE_LINK_UNSENT_MAX;
 }
 
-/* The disk keeps room for a save and a rewrite. The data's size in memory is the estimate for each. */
+static void send_spooled(void *output, struct slice bytes) {
+    resp_raw(output, bytes.ptr, bytes.len);
+}
+
+/* A spool lets the snapshot end at the disk's pace instead of the link's. The disk keeps room for a save and
+ * a rewrite. The data's size in memory is the estimate for each. */
 static void begin_spool_if_needed(const struct far_replicas *f, struct replica *replica) {
     const struct persist *p = f->persist;
     bool may_use_disk = (p->conf.save.count > 0 || *f->appendonly) && !f->spool_was_unreadable;
     if (!may_use_disk || replica->far->spool || !is_connection_full(f, replica)) return;
     int64_t data_bytes = p->keyspace->account->used + (int64_t)disk_saved_bytes(p->keyspace) + SPOOL_MARGIN;
-    struct site_spool_conf conf = {.io = p->io,
+    struct file_queue_conf conf = {.io = p->io,
                                    .log = p->log,
                                    .pool = replica->far->queue.pool,
+                                   .name = "site",
+                                   .without_file = "A sync to another site goes on at its link's pace",
                                    .id = replica->session->id,
                                    .file_max = data_bytes,
-                                   .leave_free = 2 * data_bytes};
-    replica->far->spool = site_spool_create(&conf, *p->folder);
+                                   .leave_free = 2 * data_bytes,
+                                   .take = send_spooled,
+                                   .owner = &replica->session->reply};
+    replica->far->spool = file_queue_create(&conf, *p->folder);
 }
 
 /* The spool outlasts the snapshot, until the link has also taken the writes behind it. */
@@ -116,7 +125,7 @@ static void drain_spool(struct far_replicas *f, struct replica *replica) {
     struct site_link *link = replica->far;
     struct resp_writer *out = &replica->session->reply;
     size_t before = resp_writer_bytes(out);
-    if (!site_spool_turn(link->spool, out, !is_connection_full(f, replica))) {
+    if (!file_queue_turn(link->spool, !is_connection_full(f, replica))) {
         log_warning(f->persist->log, "Cannot read the file of a sync to another site. The sync starts again, "
                                      "and syncs use no file until the server restarts.");
         f->spool_was_unreadable = true;
@@ -124,8 +133,8 @@ static void drain_spool(struct far_replicas *f, struct replica *replica) {
         return;
     }
     if (resp_writer_bytes(out) > before) count_output(f, replica, before);
-    bool is_empty = site_spool_file_bytes(link->spool) == 0 && site_spool_memory_bytes(link->spool) == 0;
-    if (is_empty && replica->state != REPLICA_SYNCING) site_spool_destroy(&link->spool);
+    if (file_queue_bytes(link->spool) == 0 && replica->state != REPLICA_SYNCING)
+        file_queue_destroy(&link->spool);
 }
 
 /* The backlog keeps what a follower has not acknowledged, in case its relay fails. */

@@ -2,7 +2,7 @@
  *
  * The queue does not wait for the network. So what a slow link cannot take yet is held compressed, in the
  * connection's output, where the replicas' output limit bounds it. During a sync it may wait on disk
- * instead (site_spool.c). */
+ * instead (file_queue.c). */
 #include "server/repl/primary/site_link.h"
 #include "common/base/mem.h"
 
@@ -22,7 +22,7 @@ void site_link_destroy(struct site_link **link) {
     resp_chunks_return((*link)->queue.pool, (*link)->taken);
     resp_writer_deinit(&(*link)->queue);
     site_encoder_destroy(&(*link)->encoder);
-    if ((*link)->spool) site_spool_destroy(&(*link)->spool);
+    if ((*link)->spool) file_queue_destroy(&(*link)->spool);
     mem_free(*link);
     *link = NULL;
 }

@@ -3,8 +3,8 @@
 #define TORC_REPL_SITE_LINK_H
 
 #include "common/record/record.h"
+#include "server/repl/core/file_queue.h"
 #include "server/repl/core/site_wire.h"
-#include "server/repl/primary/site_spool.h"
 
 #define SITE_LINK_UNSENT_MAX ((size_t)1 << 20) /* with more compressed output in memory, it is congested */
 
@@ -16,7 +16,7 @@ struct site_link {
     size_t taken_at;          /* in the first of them */
     size_t taken_bytes;       /* that are left of all of them */
     struct site_encoder *encoder;
-    struct site_spool *spool; /* owned, or NULL; all compressed output and all notes pass through it */
+    struct file_queue *spool; /* owned, or NULL; all compressed output and all notes pass through it */
     int64_t compressed_us;    /* when output was last compressed */
     uint64_t raw_bytes, sent_bytes;
 
@@ -35,7 +35,7 @@ static inline size_t site_link_queued(const struct site_link *link) {
     return link->taken_bytes + resp_writer_bytes(&link->queue);
 }
 static inline size_t site_link_spool_memory(const struct site_link *link) {
-    return link->spool ? site_spool_memory_bytes(link->spool) : 0;
+    return link->spool ? file_queue_memory_bytes(link->spool) : 0;
 }
 /* Compresses one slice of the queue into `out`, and returns the bytes that it took. */
 size_t site_link_compress(struct site_link *link, struct resp_writer *out);

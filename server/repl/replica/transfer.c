@@ -1,4 +1,4 @@
-/* The snapshot is loaded into a shadow keyspace, and stream bytes that arrive with it are buffered.
+/* The snapshot is loaded into a shadow keyspace, and stream bytes that arrive with it are passed on.
  *
  *      bytes ─► header ─┬─ $FRAMES      ─► S: snapshot, L: stream, E ─┐
  *                       ├─ $EOF:<mark>  ─► snapshot, mark ────────────┼─► complete; the stream follows
@@ -12,16 +12,13 @@
 
 #define LINE_MAX_BYTES 256
 
-void transfer_begin(struct transfer *t, const struct rdb_receiver_conf *conf, uint64_t offset,
-                    size_t backlog_size, struct backlog_memory *backlog_memory) {
-    *t = (struct transfer){.receiver = rdb_receiver_create(conf)};
-    backlog_init(&t->stream, backlog_size, backlog_memory);
-    backlog_begin(&t->stream, offset);
+void transfer_begin(struct transfer *t, const struct rdb_receiver_conf *conf,
+                    void (*add_stream)(void *owner, struct slice bytes), void *owner) {
+    *t = (struct transfer){.receiver = rdb_receiver_create(conf), .add_stream = add_stream, .owner = owner};
 }
 
 void transfer_end(struct transfer *t) {
     if (t->receiver) rdb_receiver_destroy(&t->receiver);
-    backlog_clear(&t->stream);
     buf_deinit(&t->head);
     buf_deinit(&t->selection);
 }
@@ -96,7 +93,7 @@ static const char *add_frame(struct transfer *t, const char *at, const char *end
     else if (t->frame == 'D')
         buf_append(&t->selection, at, len);
     else
-        backlog_append(&t->stream, at, len);
+        t->add_stream(t->owner, (struct slice){at, len});
     t->left -= (int64_t)len;
     if (t->left == 0) t->frame = 0;
     return at + len;
@@ -131,7 +128,7 @@ void transfer_add(struct transfer *t, const char *bytes, size_t len) {
     const char *at = bytes, *end = bytes + len;
     while (at < end && t->error[0] == 0) {
         if (t->ended) {
-            backlog_append(&t->stream, at, (size_t)(end - at));
+            t->add_stream(t->owner, (struct slice){at, (size_t)(end - at)});
             return;
         }
         switch (t->form) {

@@ -3,7 +3,6 @@
 #define TORC_REPL_TRANSFER_H
 
 #include "server/persist/snapshot/rdb_receiver.h"
-#include "server/repl/core/backlog.h"
 
 enum transfer_state {
     TRANSFER_MORE,    /* there is more to do at once */
@@ -21,15 +20,15 @@ struct transfer {
     char frame;       /* type of the current frame; 0: a frame header comes next */
     bool read, ended; /* the snapshot has been parsed; the whole transfer has been received */
     uint64_t bytes;   /* snapshot bytes received */
-    struct backlog stream;
+    void (*add_stream)(void *owner, struct slice bytes); /* gets the stream that arrives meanwhile */
+    void *owner;
     size_t selection_max; /* the size of the frame D, if this is a catch-up; otherwise 0 */
     struct buf selection;
     char error[300];
 };
 
-/* `offset` is the stream offset at which the snapshot was taken. */
-void transfer_begin(struct transfer *t, const struct rdb_receiver_conf *conf, uint64_t offset,
-                    size_t backlog_size, struct backlog_memory *backlog_memory);
+void transfer_begin(struct transfer *t, const struct rdb_receiver_conf *conf,
+                    void (*add_stream)(void *owner, struct slice bytes), void *owner);
 void transfer_end(struct transfer *t); /* frees all that the caller has not taken out */
 void transfer_add(struct transfer *t, const char *bytes, size_t len);
 /* Whether so much is buffered that the connection should stop reading. */

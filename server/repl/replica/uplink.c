@@ -41,6 +41,7 @@ void uplink_set_state(struct uplink *u, enum uplink_state state) {
 void uplink_disconnect(struct uplink *u) {
     io_timer_cancel(u->parts.io, &u->retry);
     uplink_load_stop(u);
+    if (u->queue) file_queue_destroy(&u->queue);
     if (u->state == UPLINK_UP) {
         apply_end(u->parts.apply);
         u->down_since_us = io_now_us(u->parts.io);
@@ -263,7 +264,8 @@ static void apply_stream(struct uplink *u, int64_t budget_us) {
         replicas_disconnect(u->parts.replicas); /* they reconnect and learn the new id */
     }
     a->id_changed = false;
-    if (io_stream_recv_paused(&u->connection->stream) && stream->backlog.end - a->taken <= AHEAD_MAX / 2)
+    if (io_stream_recv_paused(&u->connection->stream) && stream->backlog.end - a->taken <= AHEAD_MAX / 2 &&
+        !uplink_is_full(u))
         io_stream_recv_resume(&u->connection->stream);
     if (unlikely(a->error.stops)) {
         reject_command(u);
@@ -282,11 +284,13 @@ void uplink_turn(struct uplink *u, int64_t budget_us) {
         apply_stream(u, budget_us);
     else
         uplink_load_turn(u, io_now_us(u->parts.io) + (budget_us ? budget_us : 1000));
+    if (unlikely(u->queue != NULL)) uplink_queue_turn(u);
     if (unlikely(u->far.is_far)) uplink_decode(u);
 }
 
 bool uplink_has_work(const struct uplink *u) {
     if (unlikely(u->far.is_far) && uplink_can_decode(u)) return true;
+    if (unlikely(u->queue != NULL) && uplink_queue_has_work(u)) return true;
     return u->state == UPLINK_UP ? apply_has_work(u->parts.apply) : uplink_load_has_work(u);
 }
 

@@ -4,6 +4,7 @@
 
 #include "common/io/io_stream.h"
 #include "common/net/tls.h"
+#include "server/repl/core/file_queue.h"
 #include "server/repl/core/membership.h"
 #include "server/repl/core/options.h"
 #include "server/repl/primary/replica_levels.h"
@@ -100,6 +101,9 @@ struct uplink {
     char id[STREAM_ID_LEN + 1];      /* replication id and offset of the full sync in progress */
     uint64_t offset;
     struct transfer transfer;
+    struct backlog sync_buffer; /* the stream from `offset` on; it becomes the backlog */
+    struct file_queue *queue;   /* owned, or NULL; the stream after the end of that (uplink_queue.c) */
+    bool queue_was_unreadable;
     struct discarded discarded;
     struct merge *merge;     /* owned; the catch-up in progress, or NULL */
     bool difference_follows; /* the primary has announced that its snapshot is that of the catch-up */
@@ -143,9 +147,12 @@ void uplink_drop(struct uplink *u, const char *why);
 static inline bool uplink_caught_up(const struct uplink *u) {
     return u->state == UPLINK_UP && u->parts.stream->applied >= u->goal;
 }
-/* Bytes of the stream that wait for the end of the full sync in progress. */
+/* Bytes of the stream that wait in memory for the end of the full sync in progress. */
 static inline uint64_t uplink_sync_buffer_bytes(const struct uplink *u) {
-    return u->state == UPLINK_LOADING ? u->transfer.stream.end - u->offset : 0;
+    return u->state == UPLINK_LOADING ? u->sync_buffer.end - u->offset : 0;
+}
+static inline uint64_t uplink_queued_bytes(const struct uplink *u) {
+    return u->queue ? file_queue_bytes(u->queue) : 0;
 }
 /* Whether REPLICAOF with the same primary should make the link try again. */
 static inline bool uplink_waits_for_operator(const struct uplink *u) {

@@ -1,6 +1,6 @@
 /* The uplink's connection: it resolves the host name, connects, sends, and passes on what arrives.
  *
- *      on_recv ─┬─ UP ───────► the backlog
+ *      on_recv ─┬─ UP ───────► uplink_queue.c
  *               ├─ LOADING ──► uplink_load.c
  *               └─ otherwise ► whole lines ─► uplink_handshake.c
  *
@@ -73,9 +73,8 @@ void uplink_abandon_connection(struct connection **connection) {
 static void receive(struct uplink *u, struct connection *c, const char *at, size_t len) {
     while (len && u->connection == c) {
         if (u->state == UPLINK_UP) {
-            struct repl_stream *stream = u->parts.stream;
-            backlog_append(&stream->backlog, at, len);
-            if (stream->backlog.end - u->parts.apply->taken > AHEAD_MAX) io_stream_recv_pause(&c->stream);
+            uplink_add_stream(u, (struct slice){at, len});
+            if (uplink_is_full(u)) io_stream_recv_pause(&c->stream);
             return;
         }
         if (u->state == UPLINK_LOADING) {
@@ -99,9 +98,7 @@ static void receive(struct uplink *u, struct connection *c, const char *at, size
 /* --- receiving from another site --- */
 
 static bool is_full(const struct uplink *u, const struct connection *c) {
-    if (c != u->connection) return false;
-    if (u->state == UPLINK_UP) return u->parts.stream->backlog.end - u->parts.apply->taken > AHEAD_MAX;
-    return u->state == UPLINK_LOADING && transfer_is_full(&u->transfer);
+    return c == u->connection && uplink_is_full(u);
 }
 
 /* Returns why the piece breaks the protocol, or an empty slice. */

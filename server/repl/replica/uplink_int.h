@@ -67,9 +67,6 @@ void uplink_send_ack(struct uplink *u);
 
 /* --- uplink_connection.c --- */
 
-/* The connection stops reading while more than this of the stream waits to be parsed. */
-#define AHEAD_MAX ((uint64_t)8 << 20)
-
 void uplink_connect(struct uplink *u, const char *host, int port);
 /* Whether compressed input waits, and there is space for it; and decodes a slice of it. */
 bool uplink_can_decode(const struct uplink *u);
@@ -79,6 +76,19 @@ void uplink_abandon_connection(struct connection **connection);
 /* Queues a command of `argc` C strings for the next uplink_flush. */
 void uplink_queue_command(struct connection *c, int argc, ...);
 void uplink_flush(struct connection *c);
+
+/* --- uplink_queue.c --- */
+
+/* The connection stops reading while more than this of the stream waits to be parsed. */
+#define AHEAD_MAX ((uint64_t)8 << 20)
+
+/* Takes bytes of the stream while LOADING or UP. */
+void uplink_add_stream(void *uplink, struct slice bytes);
+/* Whether so much input waits in memory that the connection should stop reading. */
+bool uplink_is_full(const struct uplink *u);
+/* These need a queue. The link may go down. */
+bool uplink_queue_has_work(const struct uplink *u);
+void uplink_queue_turn(struct uplink *u);
 
 /* --- uplink_handshake.c --- */
 

@@ -51,7 +51,9 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
         discarded_request(&u->discarded);
     else
         discarded_cancel(&u->discarded);
-    transfer_begin(&u->transfer, &conf, offset, parts->stream->backlog.size, &parts->stream->memory);
+    transfer_begin(&u->transfer, &conf, uplink_add_stream, u);
+    backlog_init(&u->sync_buffer, parts->stream->backlog.size, &parts->stream->memory);
+    backlog_begin(&u->sync_buffer, offset);
     if (u->merge && !u->difference_follows) merge_destroy(&u->merge);
     if (u->merge) u->transfer.selection_max = merge_selection_bytes(u->merge);
     u->async = parts->conf->load_mode == REPL_LOAD_SWAPDB && slice_is(id, parts->stream->id);
@@ -60,7 +62,7 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
     log_notice(parts->log, "MASTER <-> REPLICA sync: receiving streamed RDB from master to parser");
 }
 
-/* A sync of values on disk is long, and values make room for the buffered writes only up to maxmemory. */
+/* Values make room for the writes that the file cannot take, but only up to maxmemory. */
 static bool sync_buffer_fills_machine(const struct keyspace *ks, uint64_t bytes) {
     return ks->disk && bytes > disk_excess_bytes_max(ks) && cold_values_buffers_fill_machine(ks);
 }
@@ -69,7 +71,7 @@ static bool sync_buffer_fills_machine(const struct keyspace *ks, uint64_t bytes)
  * without frames instead, and the primary keeps the stream until the snapshot is sent. */
 static bool exceeds_sync_buffer(struct uplink *u) {
     uint64_t bytes = uplink_sync_buffer_bytes(u), limit = u->parts.conf->sync_buffer_max;
-    if (bytes > u->stats.sync_buffer_peak) u->stats.sync_buffer_peak = bytes;
+    u->stats.sync_buffer_peak = MAX(u->stats.sync_buffer_peak, bytes + uplink_queued_bytes(u));
     if (u->transfer.form != TRANSFER_FRAMED || u->transfer.ended) return false;
     if (limit ? bytes <= limit : !sync_buffer_fills_machine(u->parts.keyspace, bytes)) return false;
     u->sync_overflowed = true;
@@ -87,7 +89,7 @@ void uplink_load_receive(struct uplink *u, const char *bytes, size_t len) {
     if (exceeds_sync_buffer(u)) return;
     u->load_has_work = true;
     if (before == 0 && u->transfer.bytes) log_notice(u->parts.log, "Loading DB in memory");
-    if (transfer_is_full(&u->transfer)) io_stream_recv_pause(&u->connection->stream);
+    if (uplink_is_full(u)) io_stream_recv_pause(&u->connection->stream);
 }
 
 /* --- the end of a full sync --- */
@@ -95,6 +97,7 @@ void uplink_load_receive(struct uplink *u, const char *bytes, size_t len) {
 static void end_loading(struct uplink *u) {
     if (u->state != UPLINK_LOADING) return;
     transfer_end(&u->transfer);
+    backlog_clear(&u->sync_buffer);
     u->async = false;
     u->parts.persist->loading_shadow = false;
     if (u->old_data_dropped) u->parts.persist->loading = false;
@@ -145,7 +148,7 @@ static void finish_full_sync(struct uplink *u) {
         shadow_serve(&shadow);
     }
     if (strcmp(u->id, parts->stream->id) != 0) u->far.complete_until_ms = 0; /* it was of another history */
-    repl_stream_replace(parts->stream, u->id, &t->stream, u->offset);
+    repl_stream_replace(parts->stream, u->id, &u->sync_buffer, u->offset);
     parts->stream->db = point.db;
     parts->stream->may_differ = point.may_differ;
     replicas_disconnect(parts->replicas);
@@ -349,7 +352,7 @@ static bool load(struct uplink *u, int64_t until_us) {
             finish_sync(u);
         return false;
     }
-    if (io_stream_recv_paused(&u->connection->stream) && !transfer_is_full(&u->transfer))
+    if (io_stream_recv_paused(&u->connection->stream) && !uplink_is_full(u))
         io_stream_recv_resume(&u->connection->stream);
     return state == TRANSFER_MORE;
 }
@@ -363,6 +366,7 @@ static bool awaits_room(const struct uplink *u) {
 }
 
 void uplink_load_turn(struct uplink *u, int64_t until_us) {
+    if (u->queue && exceeds_sync_buffer(u)) return;
     if (can_send_leaves(u))
         send_leaves(u);
     else if (has_received_all(u))

@@ -21,6 +21,11 @@
 #define REPAIR_US       ((int64_t)10 * SECOND_US) /* outlasts the rest of the handshake */
 #define STEADY_US       ((int64_t)60 * SECOND_US) /* a relay that has worked so long resets the pause */
 
+static uint64_t received_offset(const struct uplink *u) {
+    return (u->state == UPLINK_LOADING ? u->sync_buffer.end : u->parts.stream->backlog.end) +
+           uplink_queued_bytes(u);
+}
+
 /* --- leaving a relay --- */
 
 void uplink_relay_failed(struct uplink *u) {
@@ -54,7 +59,7 @@ void uplink_leave_relay(struct uplink *u, const char *reason) {
     u->connection = u->far.primary;
     u->far.primary = NULL;
     uplink_send_ack(u);
-    snprintf(offset, sizeof(offset), "%" PRIu64, u->parts.stream->backlog.end);
+    snprintf(offset, sizeof(offset), "%" PRIu64, received_offset(u));
     uplink_queue_site_option(u->connection, "resume", offset);
     uplink_flush(u->connection);
 }
@@ -62,9 +67,9 @@ void uplink_leave_relay(struct uplink *u, const char *reason) {
 static bool waits_for_relay(const struct uplink *u) {
     if (u->state < UPLINK_LOADING) return true;
     if (io_stream_recv_paused(&u->connection->stream) || u->drop_pending) return false;
-    if (u->state == UPLINK_UP) return u->parts.stream->backlog.end < u->far.known_offset;
+    if (u->state == UPLINK_UP) return received_offset(u) < u->far.known_offset;
     return u->transfer.form == TRANSFER_FRAMED && !u->transfer.ended &&
-           u->transfer.stream.end < u->far.known_offset;
+           received_offset(u) < u->far.known_offset;
 }
 
 /* TCP doubles its pauses, so after an outage one connection can resume as much later than another as the

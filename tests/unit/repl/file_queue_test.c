@@ -1,7 +1,7 @@
-/* The spool of a site link passes on every byte in order, whatever its disk does. */
+/* A file queue passes on every byte in order, whatever its disk does. */
 #include "common/io/io_job.h"
 #include "common/io/sim.h"
-#include "server/repl/primary/site_spool.h"
+#include "server/repl/core/file_queue.h"
 #include "tests/unit/io/io_fixture.h"
 #include <errno.h>
 
@@ -22,6 +22,10 @@ static void finish_jobs(struct sim_world *world, struct io *io) {
         assert_true(sim_step(world));
 }
 
+static void take(void *received, struct slice bytes) {
+    buf_append_slice(received, bytes);
+}
+
 /* Passes 12 MB to a slow reader, and returns the most that the file held. */
 static int64_t pass_through(struct disk disk) {
     char error[160];
@@ -29,16 +33,21 @@ static int64_t pass_through(struct disk disk) {
     struct io *io = io_create(&(struct io_config){.engine = IO_ENGINE_SIM, .world = world}, error);
     struct logger log = {.level = LOG_LEVEL_NOTHING};
     struct resp_pool pool;
-    struct resp_writer out;
     struct buf expected = {0}, received = {0};
     sim_set_turn(io, turn_loop, io);
     resp_pool_init(&pool);
-    resp_writer_init(&out, &pool);
     sim_disk_limit(io, (size_t)disk.size);
     if (disk.failures) sim_disk_fail(io, disk.failing_call, EIO, disk.good_calls, disk.failures);
-    struct site_spool_conf conf = {
-        .io = io, .log = &log, .pool = &pool, .file_max = 3 * MB + 1, .leave_free = 8 * MB};
-    struct site_spool *spool = site_spool_create(&conf, ".");
+    struct file_queue_conf conf = {.io = io,
+                                   .log = &log,
+                                   .pool = &pool,
+                                   .file_max = 3 * MB + 1,
+                                   .leave_free = 8 * MB,
+                                   .name = "test",
+                                   .without_file = "",
+                                   .take = take,
+                                   .owner = &received};
+    struct file_queue *queue = file_queue_create(&conf, ".");
     int64_t peak = 0;
     for (unsigned turn = 0; turn < 400; turn++) {
         uint64_t words[25001];
@@ -46,22 +55,21 @@ static int64_t pass_through(struct disk disk) {
             for (size_t i = 0; i < sizeof(words) / sizeof(*words); i++)
                 words[i] = expected.len + i;
             buf_append(&expected, words, sizeof(words));
-            resp_raw(site_spool_input(spool), words, sizeof(words));
+            resp_raw(file_queue_input(queue), words, sizeof(words));
         }
-        assert_true(site_spool_turn(spool, &out, turn % 7 == 0));
+        assert_true(file_queue_turn(queue, turn % 7 == 0));
         finish_jobs(world, io);
-        if (site_spool_file_bytes(spool) > peak) peak = site_spool_file_bytes(spool);
+        int64_t stored = (int64_t)(file_queue_bytes(queue) - file_queue_memory_bytes(queue));
+        if (stored > peak) peak = stored;
     }
-    resp_writer_move(&out, &received);
     assert_true(received.len == expected.len && memcmp(received.ptr, expected.ptr, expected.len) == 0);
 
-    resp_raw(site_spool_input(spool), expected.ptr, MB);
-    assert_true(site_spool_turn(spool, &out, false));
-    site_spool_destroy(&spool); /* during a write, if the disk works */
+    resp_raw(file_queue_input(queue), expected.ptr, MB);
+    assert_true(file_queue_turn(queue, false));
+    file_queue_destroy(&queue); /* during a write, if the disk works */
     finish_jobs(world, io);
     buf_deinit(&expected);
     buf_deinit(&received);
-    resp_writer_deinit(&out);
     resp_pool_deinit(&pool);
     io_destroy(&io);
     sim_destroy(&world);
