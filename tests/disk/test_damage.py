@@ -729,13 +729,33 @@ def test_script_that_meets_a_damaged_value_is_undone(sandbox, call, in_multi, ki
     assert client.lrange("queue", 0, -1) == [name(3)]
 
 
-def test_function_keeps_the_writes_that_its_variables_describe(sandbox):
+@pytest.mark.parametrize(("variable", "change"), [
+    ("{}", "v.last = last"),
+    ("coroutine.wrap(function(n) while true do n = coroutine.yield(n) end end)", "v(last)"),
+    ("string.rep('x', 5000)", "v = v .. last"),
+    ("{string.byte(string.rep('x', 300), 1, 300)}", "v[150] = last"),
+])
+def test_function_keeps_the_writes_that_its_variables_describe(sandbox, variable, change):
     server = sandbox.server(*ALL_COLD)
     fill(server, range(10))
     damage(server, name(3))
     client = server.client()
-    client.function_load("#!lua name=ids\nlocal range = {} redis.register_function('reserve', function(_, args)"
-                         " range.last = redis.call('INCRBY', 'ids', 100) return redis.call('GET', args[1]) end)")
+    client.function_load("#!lua name=ids\nlocal v redis.register_function('init', function() v = %s end)"
+                         " redis.register_function('reserve', function(_, args)"
+                         " local last = redis.call('INCRBY', 'ids', 100) %s return redis.call('GET', args[1]) end)" % (variable, change))
+    client.fcall("init", 0)
     with pytest.raises(redis.ResponseError, match="IOERR"):
         client.fcall("reserve", 0, name(3))
     assert client.get("ids") == b"100"
+
+
+@pytest.mark.parametrize("in_multi", [False, True])
+def test_variables_that_fill_the_memory_of_scripts_give_an_error(sandbox, in_multi):
+    server = sandbox.server(*ALL_COLD, "--maxmemory", "20mb")
+    fill(server, range(10))
+    client = server.client()
+    client.function_load("#!lua name=leak\nlocal cache = {} redis.register_function('grow', function() while true do cache = {cache} end end)")
+    for _ in range(2):
+        with pytest.raises(redis.ResponseError, match="memory"):
+            client.pipeline(transaction=in_multi).fcall("grow", 0).execute()
+    assert client.ping()

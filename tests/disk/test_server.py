@@ -785,6 +785,17 @@ def test_unreadable_document_is_listed_once_until_it_is_deleted(sandbox):
     assert field(client, "disk_blocking_reads") == 0
 
 
+@pytest.mark.parametrize("iterator", ["string.gmatch('12', '.')", "coroutine.wrap(function() coroutine.yield('1') return '2' end)"])
+def test_function_advances_its_iterator_once(sandbox, iterator):
+    server = sandbox.server("--maxdisk", "100mb")
+    client = server.client()
+    with_cold_keys(server, client)
+    client.function_load("#!lua name=l\nlocal ids redis.register_function('init', function() ids = %s end)"
+                         " redis.register_function('f', function() return {ids(), redis.call('GET', 'cold:1')} end)" % iterator)
+    client.fcall("init", 0)
+    assert client.fcall("f", 0) == [b"1", TEXT]
+
+
 def test_damaged_keys_count_once(sandbox):
     server = sandbox.server("--maxdisk", "100mb")
     client = server.client()

@@ -5,7 +5,7 @@
 
 #define PENDING_MAX         1024 /* values on the stack; a function that reaches more is taken to hold data */
 #define DIGEST_VALUES_MAX   256
-#define DIGEST_STRING_BYTES 64
+#define DIGEST_STRING_BYTES 4096
 
 /* Replaces the value on top of the stack with its upvalues. Returns false if it is data. */
 static bool expand(lua_State *L, struct map *seen) {
@@ -13,7 +13,7 @@ static bool expand(lua_State *L, struct map *seen) {
     if (!lua_isfunction(L, at)) return false;
     const void *function = lua_topointer(L, at);
     bool is_new = map_put(seen, (struct slice){(const char *)&function, sizeof(function)}, seen) == NULL;
-    for (int i = 1; is_new && !lua_iscfunction(L, at) && lua_getupvalue(L, at, i); i++)
+    for (int i = 1; is_new && lua_getupvalue(L, at, i); i++)
         if (lua_gettop(L) > PENDING_MAX || !lua_checkstack(L, 1)) return false;
     lua_remove(L, at);
     return true;
@@ -32,7 +32,7 @@ bool upvalues_hold_data(lua_State *L, int function) {
     return has_data;
 }
 
-/* Strings are interned, so the address and the beginning identify one. */
+/* Returns 0 for a long string. Its address alone may have been that of another. */
 static uint64_t add_to_digest(lua_State *L, uint64_t digest) {
     int type = lua_type(L, -1);
     size_t len = 0;
@@ -40,7 +40,7 @@ static uint64_t add_to_digest(lua_State *L, uint64_t digest) {
     lua_Number number = type == LUA_TNUMBER ? lua_tonumber(L, -1) : lua_toboolean(L, -1);
     digest = XXH3_64bits_withSeed(&address, sizeof(address), digest + (uint64_t)type);
     digest = XXH3_64bits_withSeed(&number, sizeof(number), digest);
-    return XXH3_64bits_withSeed(address, len < DIGEST_STRING_BYTES ? len : DIGEST_STRING_BYTES, digest);
+    return len > DIGEST_STRING_BYTES ? 0 : XXH3_64bits_withSeed(address, len, digest);
 }
 
 /* Pushes what the value on top of the stack refers to. Returns false if that is unknown or too much. */
@@ -52,7 +52,7 @@ static bool push_parts(lua_State *L, struct map *seen) {
         return true;
     if (!lua_checkstack(L, DIGEST_VALUES_MAX + LUA_MINSTACK)) return false;
     if (!lua_istable(L, at)) {
-        for (int i = 1; !lua_iscfunction(L, at) && lua_getupvalue(L, at, i);)
+        for (int i = 1; lua_getupvalue(L, at, i);)
             i++;
         return lua_isfunction(L, at);
     }

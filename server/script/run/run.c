@@ -805,6 +805,8 @@ void run_script(struct runner *r, struct call *call, const struct script_request
         resp_null(call->reply);
         return;
     }
+    /* A digest may grow the Lua stack, so outside lua_pcall it must not meet the script's memory limit. */
+    uint64_t variables = may_repeat ? 0 : upvalues_digest(q->vm->L, q->function);
     struct session *s = &r->session;
     begin(r, q->vm, call);
     r->request = q;
@@ -837,7 +839,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     if (trial_has_failed(call->keyspace)) begin_look_ahead(r);
 
     lua_State *L = r->vm->L;
-    if (!may_repeat && call->keyspace->trial && (r->variables = upvalues_digest(L, q->function)) == 0)
+    if (!may_repeat && call->keyspace->trial && (r->variables = variables) == 0)
         exec_trial_forgo_undo(r->parts.exec);
     r->mark = resp_mark(call->reply);
     bool widened = keyspace_widen_room(call->keyspace, !r->read_only);
@@ -845,9 +847,9 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     lua_pushvalue(L, VM_SLOT_RUN);
     int status = lua_pcall(L, 0, 0, -2);
     keyspace_restore_room(call->keyspace, widened);
-    follow_variables(r, L);
-    r->variables = 0;
     end(r);
+    if (call->flags & CALL_IN_EXEC) follow_variables(r, L);
+    r->variables = 0;
     if (status != 0) {
         end_watch(r);
         resp_truncate(call->reply, r->mark);
