@@ -154,3 +154,14 @@ const char *argument_type_name(unsigned type) {
     };
     return names[type];
 }
+
+int command_block_option_at(const struct command_spec *spec, const struct slice *argv, int argc) {
+    int found = 0;
+    for (int i = spec->id == CMD_TS_READ ? 3 : 1; i + 1 < argc && !slice_is(argv[i], "streams"); i++) {
+        if (slice_is(argv[i], "group"))
+            i += 2;
+        else if (slice_is(argv[i], "block"))
+            found = ++i;
+    }
+    return found;
+}

@@ -273,6 +273,9 @@ static inline bool command_arity_ok(const struct command_spec *spec, int argc) {
     return spec->arity >= 0 ? argc == spec->arity : argc >= -spec->arity;
 }
 
+/* For ROUTE_KIND_BLOCK_OPTION: the position of the value of BLOCK, or 0. */
+int command_block_option_at(const struct command_spec *spec, const struct slice *argv, int argc);
+
 /* The words of flag number bit (0 ..), as replies print them; NULL past the last one. */
 const char *command_flag_name(unsigned bit);
 const char *acl_category_name(unsigned bit); /* without the '@' */

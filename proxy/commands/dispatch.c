@@ -406,15 +406,6 @@ static void refuse(const struct way *way) {
 
 /* --- commands that own a connection --- */
 
-static bool has_block_option(const struct way *way) {
-    int first = way->spec->id == CMD_TS_READ ? 3 : 1;
-    for (int i = first; i < way->argc && !slice_is(way->argv[i], "STREAMS"); i++) {
-        if (slice_is(way->argv[i], "BLOCK")) return true;
-        if (slice_is(way->argv[i], "GROUP")) i += 2;
-    }
-    return false;
-}
-
 /* Some workers exit at any error. */
 static bool worker_awaits_primary(const struct way *way, uint32_t place) {
     const struct client *c = way->client;
@@ -466,7 +457,8 @@ static void route_transaction(const struct way *way) {
 static bool needs_own(const struct way *way) {
     return way->spec->route == ROUTE_PRIVATE &&
            (way->spec->route_kind == ROUTE_KIND_BLOCKING || way->spec->route_kind == ROUTE_KIND_WAIT ||
-            (way->spec->route_kind == ROUTE_KIND_BLOCK_OPTION && has_block_option(way)));
+            (way->spec->route_kind == ROUTE_KIND_BLOCK_OPTION &&
+             command_block_option_at(way->spec, way->argv, way->argc)));
 }
 
 static void route_private(const struct way *way) {

@@ -263,12 +263,18 @@ static bool overruns_batch(struct cold_requests *all, struct call *request) {
            hold->admit(hold->owner, request).action == EXEC_ACTION_HOLD;
 }
 
+static bool is_blocking_pop(const struct call *request) {
+    const struct command_spec *spec = request->spec;
+    return spec->flags & COMMAND_BLOCKING && spec->flags & COMMAND_WRITE &&
+           (spec->route_kind != ROUTE_KIND_BLOCK_OPTION ||
+            command_block_option_at(spec, request->argv, request->argc));
+}
+
 static struct exec_verdict admit(void *cold_requests, struct call *request) {
     struct cold_requests *all = cold_requests;
     if (request->flags & CALL_PROBE) return EXEC_PASS;
     /* A blocked pop ends with its connection. One that was delayed must not take a later job either. */
-    if (request->session->flags & SESSION_LEFT_IN_HOLD && request->spec->flags & COMMAND_BLOCKING &&
-        request->spec->flags & COMMAND_WRITE) {
+    if (request->session->flags & SESSION_LEFT_IN_HOLD && is_blocking_pop(request)) {
         session_close(request->session, true);
         return exec_refusal(
             "ERR The client closed its connection while it waited, so this blocking command has not run");

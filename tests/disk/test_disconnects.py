@@ -51,6 +51,20 @@ def test_blocking_pop_takes_no_later_job(sandbox, processes, requests):
     assert (client.llen("jobs"), client.llen("cold")) == (1, len(requests))
 
 
+def test_group_read_without_block_is_answered(sandbox, processes):
+    entrance, server = processes
+    client = server.client()
+    client.xadd("cold", {"job": bytes(1000)})
+    client.xgroup_create("cold", "block", 0)
+    store(client, "k", 1, LARGE)
+    send_values_to_disk([server])
+    store(client, "k", 64, LARGE)
+    (server.folder / "reads-stall").touch()
+    replies = send_and_finish(sandbox, entrance, ["XREADGROUP GROUP block worker STREAMS cold >"])
+    (server.folder / "reads-stall").unlink()
+    assert b"job" in replies.read()
+
+
 def test_writes_that_wait_for_the_disk_run(sandbox, processes):
     entrance, server = processes
     (server.folder / "writes-stall").touch()

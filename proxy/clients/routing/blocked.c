@@ -29,18 +29,6 @@ struct slice *blocked_split_words(struct slice text, int *count) {
     return words;
 }
 
-/* The position of the value of BLOCK, or 0. */
-static int block_option_at(const struct command_spec *spec, const struct slice *words, int count) {
-    int found = 0;
-    for (int i = spec->id == CMD_TS_READ ? 3 : 1; i + 1 < count && !slice_is(words[i], "streams"); i++) {
-        if (slice_is(words[i], "group"))
-            i += 2;
-        else if (slice_is(words[i], "block"))
-            found = ++i;
-    }
-    return found;
-}
-
 static int seconds_at(const struct command_spec *spec, int count) {
     if (spec->id == CMD_BLMOVEM) return 5;
     return spec->id == CMD_BLMPOP || spec->id == CMD_BZMPOP ? 1 : count - 1;
@@ -48,7 +36,7 @@ static int seconds_at(const struct command_spec *spec, int count) {
 
 int64_t blocked_take_timeout(const struct command_spec *spec, struct slice *words, int count) {
     bool in_ms = spec->route_kind == ROUTE_KIND_BLOCK_OPTION;
-    int at = in_ms ? block_option_at(spec, words, count) : seconds_at(spec, count);
+    int at = in_ms ? command_block_option_at(spec, words, count) : seconds_at(spec, count);
     int64_t whole_ms = -1;
     long double ms = -1;
     if (in_ms && at && num_parse_int64(words[at].ptr, words[at].len, &whole_ms)) ms = (long double)whole_ms;
@@ -61,7 +49,7 @@ int64_t blocked_take_timeout(const struct command_spec *spec, struct slice *word
 void blocked_set_timeout(const struct command_spec *spec, struct slice *words, int count, int64_t ms,
                          char room[BLOCKED_TIMEOUT_CHARS]) {
     if (spec->route_kind == ROUTE_KIND_BLOCK_OPTION) {
-        words[block_option_at(spec, words, count)] = (struct slice){room, num_format_int64(room, ms)};
+        words[command_block_option_at(spec, words, count)] = (struct slice){room, num_format_int64(room, ms)};
         return;
     }
     if (ms == 1) ms = 2; /* 0.001 may be rounded down to 0 */

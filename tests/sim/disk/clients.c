@@ -172,8 +172,8 @@ static struct connection *connection_of(struct clients *all, const struct call *
 /* The primary refuses it if it was delayed, because it could take an element that came after its client left.
  */
 static bool is_abandoned_pop(struct connection *c, const struct call *call) {
-    return call->spec && call->spec->flags & COMMAND_BLOCKING &&
-           (!c->is_open || io_stream_closing(&c->stream));
+    return call->spec && call->spec->flags & COMMAND_BLOCKING && call->spec->flags & COMMAND_WRITE &&
+           strcmp(call->reply->error_code, "ERR") == 0 && (!c->is_open || io_stream_closing(&c->stream));
 }
 
 static void note_call(struct connection *c, const struct call *call, int kind) {
