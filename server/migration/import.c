@@ -56,13 +56,6 @@ static bool leaves_headroom(struct import *im, uint64_t further_bytes) {
     return false;
 }
 
-static const char *limit_advice(const struct import *im, const char *for_disk) {
-    const struct keyspace *ks = im->parts->keyspace;
-    if (ks->disk_room == DISK_FAILS) return "Its disk takes no writes; see its log. Repair the disk";
-    if (for_disk) return for_disk;
-    return ks->lent ? "Raise 'memory' in the file" : "Raise maxmemory";
-}
-
 static bool fits(struct import *im) {
     struct memory_shortage lack;
     if (!leaves_headroom(im, im->bytes_total)) return false;
@@ -76,8 +69,8 @@ static bool fits(struct import *im) {
            lack.on_disk     ? "in memory and on disk"
            : lack.by_option ? "below maxmemory"
                             : "on its machine",
-           lack.on_disk     ? limit_advice(im, "Raise maxdisk")
-           : lack.by_option ? limit_advice(im, NULL)
+           lack.on_disk     ? puller_limit_advice(im->parts->keyspace, "Raise maxdisk")
+           : lack.by_option ? puller_limit_advice(im->parts->keyspace, NULL)
                             : "Add memory");
     return false;
 }
@@ -89,7 +82,7 @@ static void check_memory(struct import *im) {
         end_as(im, IMPORT_REFUSED,
                "not enough memory on the target: it reached maxmemory during the copy. %s, or "
                "move fewer slots",
-               limit_advice(im, im->parts->keyspace->disk ? "Raise maxdisk or maxmemory" : NULL));
+               puller_limit_advice(im->parts->keyspace, "Raise maxdisk or maxmemory"));
 }
 
 /* --- replies --- */

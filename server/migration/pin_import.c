@@ -154,8 +154,8 @@ void pin_import_work(struct pin_import *im) {
             request(s);
     }
     if (im->expected_bytes && may_refuse(im) && puller_exceeds_memory(im->parts->keyspace, true))
-        fail(im, "has not enough memory: it reached maxmemory during the copy. Raise maxmemory, or maxdisk "
-                 "if it is set");
+        fail(im, "has not enough memory: it reached maxmemory during the copy. %s",
+             puller_limit_advice(im->parts->keyspace, "Raise maxdisk or maxmemory"));
 }
 
 bool pin_import_has_work(const struct pin_import *im) {

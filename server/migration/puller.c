@@ -142,3 +142,9 @@ bool puller_exceeds_memory(const struct keyspace *ks, bool brings_keys) {
     uint64_t margin = ks->conf.maxmemory_policy == EVICT_NONE ? 0 : ks->conf.maxmemory / EVICTION_MARGIN;
     return evict_excess(ks) > margin || (brings_keys && disk_is_nearly_exhausted(ks));
 }
+
+const char *puller_limit_advice(const struct keyspace *ks, const char *for_disk) {
+    if (ks->disk_room == DISK_FAILS) return "Its disk takes no writes; see its log. Repair the disk";
+    if (ks->disk && for_disk) return for_disk;
+    return ks->lent ? "Raise 'memory' in the file" : "Raise maxmemory";
+}

@@ -55,5 +55,7 @@ struct memory_shortage {
 bool puller_fits(const struct migration_parts *parts, uint64_t keys, uint64_t bytes, int64_t reclaimable,
                  struct memory_shortage *shortage);
 bool puller_exceeds_memory(const struct keyspace *ks, bool brings_keys);
+/* What to do about too little room. `for_disk` is the advice for a server with a working disk, or NULL. */
+const char *puller_limit_advice(const struct keyspace *ks, const char *for_disk);
 
 #endif
