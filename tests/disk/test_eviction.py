@@ -1,4 +1,8 @@
-"""A cache whose memory and disk are both full."""
+"""A server whose memory is full of values that cannot go to disk."""
+import os
+
+import pytest
+import redis
 from lib.disk_states import SMALL_DISK, fill_beyond_memory, write_batch
 
 
@@ -11,3 +15,15 @@ def test_a_full_cache_evicts_little_more_than_it_must(sandbox):
         write_batch(client)
         most = max(most, client.dbsize())
         assert client.dbsize() > 0.85 * most
+
+
+def test_keys_that_enter_an_index_stay_in_memory_until_it_is_dropped(sandbox):
+    client = sandbox.server(*SMALL_DISK, "--maxdisk", "100mb").client()
+    for n in range(2000):
+        client.hset("old:%d" % n, "text", os.urandom(15000))
+    client.execute_command("FT.CREATE", "i", "PREFIX", 1, "new:", "SCHEMA", "n", "NUMERIC")
+    with pytest.raises(redis.ResponseError, match="do not fit into maxmemory"):
+        all(client.rename("old:%d" % n, "new:%d" % n) for n in range(2000))
+    assert client.info("memory")["used_memory"] < 20 << 20
+    assert client.pipeline(transaction=False).execute_command("FT.DROPINDEX", "i").set("more", "x").execute()
+    assert client.dbsize() == 2001

@@ -259,6 +259,7 @@ void fetch_command(struct fetch_pass *pass, const struct command_words *command)
     if (!command_arity_ok(spec, command->argc)) return;
     bool needs_values = command_needs_values(spec, command->argv, command->argc);
     if (!needs_values && !pass->keyspace->disk->has_inner_deadlines) return;
+    pass->renames |= spec->id == CMD_RENAME || spec->id == CMD_RENAMENX || spec->id == CMD_MOVE;
     if (likely(command_key_single(spec) > 0)) {
         fetch_argument(pass, command, command_key_single(spec), needs_values);
         return;

@@ -38,6 +38,7 @@ struct fetch_pass {
     } mode;
     struct fetch_claim *claim; /* optional, except with FETCH_CLAIM */
     bool is_portion;           /* of a large claim */
+    bool renames;              /* one of its commands gives a value another name or database */
     size_t count, bytes;       /* of the values that are still cold */
     const struct entry *first; /* of them */
     const char *error;         /* for a client: one of them cannot be read. Valid until the next pass */

@@ -81,6 +81,12 @@ bool disk_swap_fits(struct database *a, struct database *b) {
     return a == b || !feed_is_on(a->keyspace) || change_fits(&(struct index_change){a, .b = b});
 }
 
+void disk_note_lost_coverage(struct keyspace *ks) {
+    if (ks->disk == NULL || ks->disk->file.limit == 0) return;
+    ks->disk->sweep.barren = 0;
+    if (ks->disk_room == DISK_HAS_NO_ROOM) ks->disk_room = DISK_MAKES_ROOM;
+}
+
 size_t disk_job_bytes_max(const struct keyspace *ks) {
     return MIN((size_t)ks->disk_limit / DISK_MARGIN_SHARE + 1, JOB_BYTES);
 }
@@ -103,6 +109,11 @@ bool disk_request_is_too_large(const struct fetch_pass *pass) {
            (pass->bytes > disk_request_bytes_max(pass->keyspace) || (pass->claim && pass->claim->is_refused));
 }
 
+/* A renamed value needs a new record, and an index may cover it. So it may have to stay in memory. */
 const char *disk_request_refusal(const struct fetch_pass *pass) {
-    return pass->error ? pass->error : disk_request_is_too_large(pass) ? DISK_REQUEST_ERROR : NULL;
+    if (pass->error) return pass->error;
+    if (pass->renames && pass->count && disk_is_exhausted(pass->keyspace) &&
+        disk_excess_error(pass->keyspace))
+        return DISK_REQUEST_ERROR;
+    return disk_request_is_too_large(pass) ? DISK_REQUEST_ERROR : NULL;
 }

@@ -13,6 +13,7 @@
 #include "common/slots/slot_set.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/databases.h"
+#include "server/keyspace/disk/room.h"
 #include "server/keyspace/feed.h"
 #include "server/search/index/cold_keys.h"
 #include "server/search/index/contents.h"
@@ -623,6 +624,7 @@ void search_index_destroy(struct search_index **index) {
     for (uint32_t i = 0; i < old->schema->prefix_count; i++)
         search_prefixes_remove(&old->indexer->databases[old->db].prefixes, old->schema->prefixes[i], old);
     if (list_empty(&old->indexer->indexes)) feed_remove(old->keyspace, &old->indexer->listener);
+    disk_note_lost_coverage(old->keyspace);
     failures_deinit(&old->failures);
     for (uint32_t i = 0; i < old->schema->field_count; i++)
         failures_deinit(&old->field_failures[i]);
