@@ -386,6 +386,9 @@ WAITERS = {
     "undeclared keys": ([("EVAL", UNDECLARED, 0), ("GET", "runs")], b"1"),
     "a function": ([("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() %s end)" % UNDECLARED),
                     ("FCALL", "f", 0)], TEXT),
+    "a function that keeps a C function": ([("FUNCTION", "LOAD", "#!lua name=l\nlocal decode redis.register_function('f', function(_, args)"
+                                             " decode = cjson.decode if args[1] then %s end end)" % UNDECLARED),
+                                            ("FCALL", "f", 0), ("FCALL", "f", 0, "read")], TEXT),
     "a script in MULTI": ([("MULTI",), ("EVAL", UNDECLARED, 0), ("EXEC",)], [TEXT]),
     "a script after WATCH": ([("WATCH", "hot"), ("MULTI",), ("EVAL", UNDECLARED, 0), ("EXEC",)], [TEXT]),
     "SORT's patterns": ([("RPUSH", "ids", 2, 1), ("SORT", "ids", "GET", "cold:*")], [TEXT, TEXT]),

@@ -7,13 +7,23 @@
 #define DIGEST_VALUES_MAX   256
 #define DIGEST_STRING_BYTES 4096
 
+/* The C functions that string.gmatch and coroutine.wrap return change their upvalues. The settings of cjson
+ * and the tables of getmetatable are no such state. */
+static bool has_variables(lua_State *L, int at) {
+    if (!lua_iscfunction(L, at)) return true;
+    if (!lua_getupvalue(L, at, 1)) return false;
+    bool is_constant = lua_isuserdata(L, -1) || lua_istable(L, -1);
+    lua_pop(L, 1);
+    return !is_constant;
+}
+
 /* Replaces the value on top of the stack with its upvalues. Returns false if it is data. */
 static bool expand(lua_State *L, struct map *seen) {
     int at = lua_gettop(L);
     if (!lua_isfunction(L, at)) return false;
     const void *function = lua_topointer(L, at);
     bool is_new = map_put(seen, (struct slice){(const char *)&function, sizeof(function)}, seen) == NULL;
-    for (int i = 1; is_new && lua_getupvalue(L, at, i); i++)
+    for (int i = 1; is_new && has_variables(L, at) && lua_getupvalue(L, at, i); i++)
         if (lua_gettop(L) > PENDING_MAX || !lua_checkstack(L, 1)) return false;
     lua_remove(L, at);
     return true;
@@ -52,7 +62,7 @@ static bool push_parts(lua_State *L, struct map *seen) {
         return true;
     if (!lua_checkstack(L, DIGEST_VALUES_MAX + LUA_MINSTACK)) return false;
     if (!lua_istable(L, at)) {
-        for (int i = 1; lua_getupvalue(L, at, i);)
+        for (int i = 1; has_variables(L, at) && lua_getupvalue(L, at, i);)
             i++;
         return lua_isfunction(L, at);
     }

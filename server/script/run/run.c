@@ -806,7 +806,8 @@ void run_script(struct runner *r, struct call *call, const struct script_request
         return;
     }
     /* A digest may grow the Lua stack, so outside lua_pcall it must not meet the script's memory limit. */
-    uint64_t variables = may_repeat ? 0 : upvalues_digest(q->vm->L, q->function);
+    uint64_t variables =
+        may_repeat || !keyspace_has_cold_values(call->keyspace) ? 0 : upvalues_digest(q->vm->L, q->function);
     struct session *s = &r->session;
     begin(r, q->vm, call);
     r->request = q;
