@@ -292,6 +292,34 @@ def test_a_hung_relay_is_left_and_a_follower_can_be_promoted(sandbox):
     counters.assert_undisturbed()
 
 
+def test_a_follower_resumes_after_the_writes_in_its_file(sandbox):
+    primary, *replicas = far_group(sandbox, options=("--maxdisk", "100mb", "--save", "")).start(replicate=False).servers
+    relay, follower = wait_for_relay(primary, replicas)
+    client = primary.client()
+
+    def append_and_wait():
+        for _ in range(100):
+            client.rpush("log", os.urandom(MB // 16))
+        wait_until(lambda: follower.info("replication")["replica_full_sync_buffer_size"] > (client.llen("log") - 60) * MB // 16, "they arrive")
+
+    write_noise(primary, 4)
+    wait_until_caught_up(primary, relay)
+    relay.run("CONFIG", "SET", "rdb-key-save-delay", 1000000)
+    follower.kill()
+    follower.start()
+    wait_until(lambda: follower.info("replication").get("master_sync_in_progress"), "the sync has begun")
+    append_and_wait()
+    follower.run("CLIENT", "PAUSE", 600000, "WRITE")
+    relay.run("CONFIG", "SET", "rdb-key-save-delay", 0)
+    wait_until(lambda: follower.info("replication")["master_link_status"] == "up", "the snapshot is loaded")
+    client.config_resetstat()
+    relay.kill()
+    append_and_wait()
+    follower.run("CLIENT", "UNPAUSE")
+    assert_equal(primary, follower)
+    assert syncs(primary) == (0, 0)
+
+
 def test_a_repair_does_not_copy_the_relay(sandbox):
     primary, *replicas = far_group(sandbox).start(replicate=False).servers
     primary.client().set("key", "right")

@@ -317,8 +317,9 @@ void uplink_cron(struct uplink *u) {
     }
     if (u->far.is_far) keep_far_link_alive(u);
     if (u->state < UPLINK_LOOKING_UP || u->state > UPLINK_UP || quiet_us <= timeout_us) return;
-    /* The silence is this server's own, and a new sync would only cost the primary another snapshot. */
-    if ((u->state == UPLINK_UP || u->state == UPLINK_LOADING) &&
+    /* The silence is this server's own, and a new sync would only cost the primary another snapshot. But a
+     * queue may hold the very space that the values lack. */
+    if (u->queue == NULL && (u->state == UPLINK_UP || u->state == UPLINK_LOADING) &&
         evict_awaits_failed_disk(u->parts.keyspace) && io_stream_recv_paused(&u->connection->stream))
         return;
     if (u->state == UPLINK_UP)

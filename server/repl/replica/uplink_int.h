@@ -86,6 +86,8 @@ void uplink_flush(struct connection *c);
 void uplink_add_stream(void *uplink, struct slice bytes);
 /* Whether so much input waits in memory that the connection should stop reading. */
 bool uplink_is_full(const struct uplink *u);
+/* Whether the stream that waits in memory for the end of a full sync has passed its bound. */
+bool uplink_sync_buffer_is_full(const struct uplink *u);
 /* These need a queue. The link may go down. */
 bool uplink_queue_has_work(const struct uplink *u);
 void uplink_queue_turn(struct uplink *u);

@@ -12,7 +12,6 @@
 #include "common/base/panic.h"
 #include "common/base/split_number.h"
 #include "common/service/limits.h"
-#include "server/exec/cold_values.h"
 #include "server/keyspace/disk/room.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/keys.h"
@@ -62,18 +61,13 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
     log_notice(parts->log, "MASTER <-> REPLICA sync: receiving streamed RDB from master to parser");
 }
 
-/* Values make room for the writes that the file cannot take, but only up to maxmemory. */
-static bool sync_buffer_fills_machine(const struct keyspace *ks, uint64_t bytes) {
-    return ks->disk && bytes > disk_excess_bytes_max(ks) && cold_values_buffers_fill_machine(ks);
-}
-
 /* Snapshot and stream share the connection, so the stream alone cannot be left unread. The sync begins again
  * without frames instead, and the primary keeps the stream until the snapshot is sent. */
 static bool exceeds_sync_buffer(struct uplink *u) {
     uint64_t bytes = uplink_sync_buffer_bytes(u), limit = u->parts.conf->sync_buffer_max;
     u->stats.sync_buffer_peak = MAX(u->stats.sync_buffer_peak, bytes + uplink_queued_bytes(u));
     if (u->transfer.form != TRANSFER_FRAMED || u->transfer.ended) return false;
-    if (limit ? bytes <= limit : !sync_buffer_fills_machine(u->parts.keyspace, bytes)) return false;
+    if (!uplink_sync_buffer_is_full(u)) return false;
     u->sync_overflowed = true;
     uplink_drop(
         u, limit ? "The writes that arrived during the full sync exceed replica-full-sync-buffer-limit. In "

@@ -5,8 +5,11 @@
  *      UP:       stream ─► queue ── as fast as it is applied ────────► the backlog
  *
  * Queued bytes are not acknowledged, and end with the link like all that was not applied. */
+#include "server/exec/cold_values.h"
 #include "server/keyspace/disk/disk.h"
+#include "server/keyspace/disk/room.h"
 #include "server/repl/replica/uplink_int.h"
+#include <sys/param.h>
 
 #define MEMORY_BYTES_MAX ((size_t)1 << 20) /* on each side of the file */
 
@@ -15,9 +18,11 @@ static void take(void *uplink, struct slice bytes) {
     backlog_append(u->state == UPLINK_UP ? &u->parts.stream->backlog : &u->sync_buffer, bytes.ptr, bytes.len);
 }
 
-/* By the sizing rule, half of maxdisk is room for the values or for a save. */
+/* The values that are still to come need room too. If their size is not known yet, the sizing rule gives half
+ * of maxdisk. */
 static void create_queue(struct uplink *u, const struct segments *values) {
     int64_t maxdisk = (int64_t)values->limit * (int64_t)values->segment_bytes;
+    int64_t incoming = (int64_t)MIN(rdb_receiver_used_mem(u->transfer.receiver), (uint64_t)maxdisk);
     struct file_queue_conf conf = {.io = u->parts.io,
                                    .log = u->parts.log,
                                    .pool = u->parts.apply->parts.pool,
@@ -25,7 +30,7 @@ static void create_queue(struct uplink *u, const struct segments *values) {
                                    .without_file = "Further writes during the full sync wait in memory",
                                    .id = u->stats.attempts_total,
                                    .file_max = maxdisk,
-                                   .leave_free = maxdisk / 2,
+                                   .leave_free = MAX(incoming, maxdisk / 2),
                                    .take = take,
                                    .owner = u};
     u->queue = file_queue_create(&conf, *u->parts.persist->folder);
@@ -56,10 +61,19 @@ bool uplink_is_full(const struct uplink *u) {
     return u->state == UPLINK_LOADING && transfer_is_full(&u->transfer);
 }
 
+/* Values make room for the writes that the file cannot take, but only up to maxmemory. */
+bool uplink_sync_buffer_is_full(const struct uplink *u) {
+    const struct keyspace *ks = u->parts.keyspace;
+    uint64_t bytes = uplink_sync_buffer_bytes(u), limit = u->parts.conf->sync_buffer_max;
+    if (limit) return bytes > limit;
+    return ks->disk && bytes > disk_excess_bytes_max(ks) && cold_values_buffers_fill_machine(ks);
+}
+
 /* The rest of the snapshot arrives only if the stream before it is read. */
 static bool wants_more(const struct uplink *u) {
     if (u->state == UPLINK_UP) return unparsed_bytes(u) < MEMORY_BYTES_MAX;
-    return !u->transfer.ended && queue_is_congested(u) && file_queue_is_full(u->queue);
+    return queue_is_congested(u) && file_queue_is_full(u->queue) &&
+           !(u->transfer.ended && uplink_sync_buffer_is_full(u));
 }
 
 bool uplink_queue_has_work(const struct uplink *u) {

@@ -82,8 +82,9 @@ static void note_outage(struct uplink_far *far, int64_t now_us) {
 }
 
 static bool relay_may_be_recovering(const struct uplink *u, int64_t now_us) {
-    return now_us < u->far.recovering_until_us &&
-           u->far.known_offset > u->parts.stream->backlog.end + SITE_MISSED_BYTES_MAX;
+    return now_us < u->far.recovering_until_us && u->far.known_offset > u->parts.stream->backlog.end +
+                                                                            uplink_queued_bytes(u) +
+                                                                            SITE_MISSED_BYTES_MAX;
 }
 
 /* Marks drive this check, so a relay is not blamed while the whole site is cut off. */
