@@ -360,7 +360,8 @@ static bool open_shared(struct server *s) {
                                  .guard = &s->guard,
                                  .names = &s->exec_conf.names,
                                  .dir = (const char *const *)&s->compat.dir,
-                                 .loading = &s->persist.loading};
+                                 .loading = &s->persist.loading,
+                                 .loading_shadow = &s->persist.loading_shadow};
     struct state_file_owner server = {.io = s->io, .files = &s->files, .port = port_of(s)};
     buf_append_str(&server.dbfilename, s->persist.conf.dbfilename);
     bool ok = shared_open(&s->shared, &parts, &server);
@@ -417,6 +418,7 @@ static bool start_disk(struct server *s) {
                                                      .keyspace = &s->keyspace,
                                                      .exec = s->exec,
                                                      .loading = &s->persist.loading,
+                                                     .loading_shadow = &s->persist.loading_shadow,
                                                      .dir = (const char *const *)&s->compat.dir,
                                                      .client_memory = net_counted_memory,
                                                      .net = s->net,

@@ -22,7 +22,7 @@ struct disk_parts {
     struct keyspace *keyspace;
     struct exec *exec;
     const char *const *dir;
-    const bool *loading;
+    const bool *loading, *loading_shadow;
     size_t (*client_memory)(void *net, size_t *reply_bytes);
     void *net;
     bool *comes_into_use; /* see `in_use` of struct module */

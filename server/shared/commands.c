@@ -253,7 +253,7 @@ static void join_deployment(struct shared *sh, uint64_t deployment) {
 /* A newer entry with this server's maxdisk replaces the one that it has refused, here and on all members.
  * Each refusal raises the value, so they come to an end. */
 static void overrule_lower_maxdisk(struct shared *sh, const struct call *call) {
-    if (*sh->parts.loading || !shared_owes_lower_maxdisk(sh)) return;
+    if (shared_data_is_loading(sh) || !shared_owes_lower_maxdisk(sh)) return;
     log_warning(sh->parts.log, "The values of this server do not fit the lower maxdisk that was set for all "
                                "servers. It keeps its maxdisk, and the others get that too");
     add_entry(sh, call, SHARED_OPTION, SLICE("maxdisk"));

@@ -24,7 +24,7 @@ struct shared_parts {
     struct guard *guard;
     const struct command_names *names;
     const char *const *dir;
-    const bool *loading;
+    const bool *loading, *loading_shadow;
 };
 
 struct shared {
@@ -62,5 +62,9 @@ bool shared_is_withdrawal(const struct shared_entry *e);
 extern const struct command_binding shared_bindings[];
 
 extern const struct module shared_module; /* self: the struct shared */
+
+static inline bool shared_data_is_loading(const struct shared *sh) {
+    return *sh->parts.loading || *sh->parts.loading_shadow;
+}
 
 #endif
