@@ -21,7 +21,7 @@ static void write_sync_progress(const struct repl *r, struct buf *out) {
 
 static void write_uplink(const struct repl *r, struct buf *out) {
     const struct uplink *u = &r->uplink;
-    bool up = u->state == UPLINK_UP;
+    bool up = uplink_shown_state(u) == UPLINK_UP, syncs = uplink_shown_state(u) == UPLINK_LOADING;
     LINE("master_host:%s\r\nmaster_port:%d\r\nmaster_link_status:%s\r\n", u->host, u->port,
          up ? "up" : "down");
     if (!up && u->login_rejected) LINE("master_link_login:rejected\r\n");
@@ -31,21 +31,21 @@ static void write_uplink(const struct repl *r, struct buf *out) {
              left_s > 0 ? left_s : 0);
     }
     LINE("master_last_io_seconds_ago:%lld\r\nmaster_sync_in_progress:%d\r\n",
-         up ? seconds_since(r, u->heard_us) : -1, u->state == UPLINK_LOADING);
+         up ? seconds_since(r, u->heard_us) : -1, syncs);
     LINE("slave_read_repl_offset:%llu\r\nslave_repl_offset:%llu\r\n",
-         (unsigned long long)(r->stream.backlog.end + (up ? uplink_queued_bytes(u) : 0)),
+         (unsigned long long)(r->stream.backlog.end + (u->state == UPLINK_UP ? uplink_queued_bytes(u) : 0)),
          (unsigned long long)r->stream.applied);
-    if (u->state == UPLINK_LOADING) write_sync_progress(r, out);
+    if (syncs) write_sync_progress(r, out);
     if (!up) LINE("master_link_down_since_seconds:%lld\r\n", seconds_since(r, u->down_since_us));
     if (up)
         LINE("master_link_up_since_seconds:%lld\r\nmaster_client_io_thread:0\r\n",
              seconds_since(r, u->began_us));
     LINE("total_disconnect_time_sec:%lld\r\n",
-         u->stats.down_us / 1000000 + (!up && u->stats.was_up ? seconds_since(r, u->down_since_us) : 0));
+         u->stats.down_us / 1000000 +
+             (u->state != UPLINK_UP && u->stats.was_up ? seconds_since(r, u->down_since_us) : 0));
     LINE("master_current_sync_attempts:%llu\r\nmaster_total_sync_attempts:%llu\r\n",
          (unsigned long long)u->stats.attempts, (unsigned long long)u->stats.attempts_total);
-    unsigned long long buffered = uplink_sync_buffer_bytes(u) + uplink_queued_bytes(u),
-                       peak = u->stats.sync_buffer_peak;
+    unsigned long long buffered = uplink_sync_waiting_bytes(u), peak = u->stats.sync_buffer_peak;
     LINE("replica_full_sync_buffer_size:%llu\r\nreplica_full_sync_buffer_peak:%llu\r\n", buffered, peak);
     LINE("replicas_repl_buffer_size:%llu\r\nreplicas_repl_buffer_peak:%llu\r\n", buffered, peak);
     LINE("slave_priority:%d\r\nslave_read_only:%d\r\nreplica_announced:%d\r\n", r->conf.priority,
@@ -165,6 +165,6 @@ void repl_cmd_role(struct call *call) {
     resp_bulk_cstr(w, "slave");
     resp_bulk_cstr(w, r->uplink.host);
     resp_int(w, r->uplink.port);
-    resp_bulk_cstr(w, uplink_state_name(r->uplink.state));
+    resp_bulk_cstr(w, uplink_state_name(uplink_shown_state(&r->uplink)));
     resp_int(w, r->uplink.state == UPLINK_UP ? (int64_t)r->stream.applied : -1);
 }

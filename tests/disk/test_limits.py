@@ -1,14 +1,11 @@
 """Neither a lower shared maxdisk nor a failing disk costs keys or unbounded memory, on any member."""
 import os
-import pathlib
 import resource
 import shutil
-import subprocess
 
 import pytest
 from lib import Deployment, ReplyError, succeeds, wait_until
-from lib.disk_states import SMALL_DISK, assert_values, damage_values, fail_writes, fill_beyond_memory, write_batch
-from lib.network import FakeContainer
+from lib.disk_states import SMALL_DISK, assert_values, container_of, damage_values, fail_writes, fill_beyond_memory, write_batch
 from lib.process import Process
 from lib.repair import wait_until_caught_up
 from lib.scaling import CLUSTER_MODE, group_of
@@ -170,14 +167,6 @@ def test_a_move_says_that_the_disk_of_its_target_fails(sandbox):
     assert source.run("DBSIZE") == 600
 
 
-def container_of(sandbox, limit_bytes):
-    container = FakeContainer(sandbox.folder / "cgroup")
-    if not shutil.which("unshare") or subprocess.run([*container.prefix(), "true"], check=False).returncode:
-        pytest.skip("no mount namespaces")
-    (container.folder / "memory.max").write_text("%d\n" % limit_bytes)
-    return container
-
-
 @pytest.mark.parametrize("way", ["stream", "full sync", "full sync over old data", "snapshot", "append-only file"])
 def test_data_beyond_maxdisk_and_maxmemory_waits_before_it_fills_the_machine(sandbox, way):
     options = [*SMALL_DISK, "--bind", "127.0.0.1", "--appendonly", "yes" if way == "append-only file" else "no"]
@@ -231,46 +220,3 @@ def test_a_disk_does_not_excuse_a_full_sync_beyond_the_memory_of_the_machine(san
     wait_until_caught_up(primary, replica)
     assert "does not fit into memory beside what is served" in replica.log()
     assert_values(replica.client(), values)
-
-
-@pytest.mark.parametrize("event", ["nothing", "a full file", "no room", "damage", "a lost link", "a stop"])
-def test_writes_during_a_full_sync_wait_in_a_file(sandbox, event):
-    primary = sandbox.server("--repl-diskless-sync-delay", 0, "--rdb-key-save-delay", 1000000)
-    maxdisk = {"a full file": "50mb", "no room": 3 * shutil.disk_usage(sandbox.folder).free}.get(event, "100mb")
-    replica = sandbox.server(*OPTIONS, "--maxdisk", maxdisk, "--bind", "127.0.0.1", machine=container_of(sandbox, 64 * MB))
-    client = primary.client()
-    values = fill_beyond_memory(client, 10)
-
-    def write():
-        for _ in range(600):
-            key = "busy%d" % (client.incr("writes") % 50)
-            values[key] = os.urandom(100000)
-            client.set(key, values[key])
-
-    def files():
-        return [fd for fd in pathlib.Path("/proc/%d/fd" % replica.pid).iterdir() if "temp-stream" in os.path.realpath(fd)]
-
-    follow(replica, primary)
-    wait_until(lambda: "receiving streamed RDB" in replica.log(), "the sync has begun")
-    write()
-    if event == "no room":
-        wait_until(lambda: "the primary buffers them" in replica.log(), "the replica gives up")
-    else:
-        wait_until(lambda: field(replica, "replica_full_sync_buffer_size") > 600 * 100000, "the writes have arrived")
-    if event == "damage":
-        with open(files()[0], "r+b") as file:
-            os.pwrite(file.fileno(), bytes(16), 30 * MB)
-    elif event == "a lost link":
-        client.client_kill_filter(_type="slave")
-    elif event == "a stop":
-        replica.stop()
-        replica.start()
-        follow(replica, primary)
-    client.config_set("rdb-key-save-delay", 0)
-    write()
-    wait_until_caught_up(primary, replica)
-    assert field(replica, "used_memory_peak") < 40 * MB
-    assert_values(replica.client(), values | {"writes": b"1200"})
-    assert (field(primary, "sync_full") == 1) == (event in ("nothing", "a full file"))
-    assert ("Cannot read the file" in replica.log()) == (event == "damage")
-    wait_until(lambda: not files(), "the file is closed")

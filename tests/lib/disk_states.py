@@ -2,9 +2,13 @@
 import os
 import pathlib
 import resource
+import shutil
+import subprocess
 
+import pytest
 import redis
 
+from .network import FakeContainer
 from .wait import succeeds, wait_until
 
 SMALL_DISK = ["--maxmemory", "10mb", "--maxdisk", "16mb", "--disk-segment-bytes", "256kb", "--save", "", "--repl-backlog-size", "128kb"]
@@ -63,3 +67,11 @@ def damage_values(server, keys):
         os.fsync(file.fileno())
     client = server.client()
     return next(key for key in keys if not succeeds(client.strlen, key) or not succeeds(client.get, key))
+
+
+def container_of(sandbox, limit_bytes):
+    container = FakeContainer(sandbox.folder / "cgroup")
+    if not shutil.which("unshare") or subprocess.run([*container.prefix(), "true"], check=False).returncode:
+        pytest.skip("no mount namespaces")
+    (container.folder / "memory.max").write_text("%d\n" % limit_bytes)
+    return container

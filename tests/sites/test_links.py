@@ -300,7 +300,7 @@ def test_a_follower_resumes_after_the_writes_in_its_file(sandbox):
     def append_and_wait():
         for _ in range(100):
             client.rpush("log", os.urandom(MB // 16))
-        wait_until(lambda: follower.info("replication")["replica_full_sync_buffer_size"] > (client.llen("log") - 60) * MB // 16, "they arrive")
+        wait_until(lambda: follower.info("replication")["replica_full_sync_buffer_size"] > client.llen("log") * MB // 16, "they arrive")
 
     write_noise(primary, 4)
     wait_until_caught_up(primary, relay)
@@ -311,7 +311,7 @@ def test_a_follower_resumes_after_the_writes_in_its_file(sandbox):
     append_and_wait()
     follower.run("CLIENT", "PAUSE", 600000, "WRITE")
     relay.run("CONFIG", "SET", "rdb-key-save-delay", 0)
-    wait_until(lambda: follower.info("replication")["master_link_status"] == "up", "the snapshot is loaded")
+    wait_until(lambda: "Finished with success" in follower.log().rpartition("Full resync")[2], "the snapshot is loaded")
     client.config_resetstat()
     relay.kill()
     append_and_wait()

@@ -61,7 +61,7 @@ static const char *why_not_ready(struct monitoring *m) {
     if (cluster_enabled(sys->cluster) && !cluster_is_up(sys->cluster))
         return "It has no map of the slots, or some slots have no owner.";
     const char *reason = why_role_is_unproved(port->guard);
-    if (reason == NULL && repl_is_replica(sys->repl) && sys->repl->uplink.state != UPLINK_UP)
+    if (reason == NULL && repl_is_replica(sys->repl) && uplink_shown_state(&sys->repl->uplink) != UPLINK_UP)
         return "The link to its primary is down.";
     return reason ? reason : why_indexes_are_awaited(port);
 }

@@ -39,6 +39,7 @@ struct file_queue {
     int64_t capacity;      /* of the ring */
     int64_t written, sent; /* totals; invariant: sent <= written <= sent + capacity */
     struct link blocks;    /* owned; those in the file, oldest first */
+    int64_t submitted_us;
     bool is_busy, is_destroyed, has_read, cannot_write;
 
     /* These belong to the helper thread while `is_busy`. */
@@ -121,6 +122,7 @@ static void drop_oldest(struct file_queue *q, size_t len) {
 static void submit(struct file_queue *q, void (*work)(struct io_job *), void (*done)(struct io_job *)) {
     must(!q->is_busy);
     q->is_busy = true;
+    q->submitted_us = io_now_us(q->conf.io);
     io_job_submit(q->conf.io, &q->job, IO_LANE_DISK, work, done);
 }
 
@@ -235,6 +237,10 @@ size_t file_queue_memory_bytes(const struct file_queue *q) {
 
 uint64_t file_queue_bytes(const struct file_queue *q) {
     return (uint64_t)(q->written - q->sent) + file_queue_memory_bytes(q);
+}
+
+int64_t file_queue_busy_us(const struct file_queue *q) {
+    return q->is_busy ? io_now_us(q->conf.io) - q->submitted_us : 0;
 }
 
 bool file_queue_is_full(const struct file_queue *q) {

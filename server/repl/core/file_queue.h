@@ -32,6 +32,8 @@ bool file_queue_has_work(const struct file_queue *q, bool wants_more);
 /* All bytes that wait, and those of them that are in memory. */
 uint64_t file_queue_bytes(const struct file_queue *q);
 size_t file_queue_memory_bytes(const struct file_queue *q);
+/* For how long its call to the disk has lasted, or 0. */
+int64_t file_queue_busy_us(const struct file_queue *q);
 /* Whether further bytes stay in memory until the reader takes some. */
 bool file_queue_is_full(const struct file_queue *q);
 

@@ -41,7 +41,12 @@ void uplink_set_state(struct uplink *u, enum uplink_state state) {
 void uplink_disconnect(struct uplink *u) {
     io_timer_cancel(u->parts.io, &u->retry);
     uplink_load_stop(u);
-    if (u->queue) file_queue_destroy(&u->queue);
+    if (u->state == UPLINK_UP && uplink_sync_waiting_bytes(u))
+        log_warning(u->parts.log,
+                    "The full sync ends early: %llu bytes of the primary's writes are not applied",
+                    (unsigned long long)uplink_sync_waiting_bytes(u));
+    if (u->queue) uplink_queue_destroy(u);
+    u->sync_end = 0;
     if (u->state == UPLINK_UP) {
         apply_end(u->parts.apply);
         u->down_since_us = io_now_us(u->parts.io);
@@ -306,6 +311,7 @@ static void keep_far_link_alive(struct uplink *u) {
 
 void uplink_cron(struct uplink *u) {
     discarded_cron(&u->discarded);
+    if (u->queue) uplink_queue_cron(u);
     if (uplink_load_waits_locally(u)) u->heard_us = io_now_us(u->parts.io);
     int64_t quiet_us = io_now_us(u->parts.io) - u->heard_us;
     int64_t timeout_us = (int64_t)u->parts.conf->timeout_s * SECOND_US;
@@ -332,6 +338,13 @@ void uplink_cron(struct uplink *u) {
 }
 
 /* --- queries --- */
+
+uint64_t uplink_sync_waiting_bytes(const struct uplink *u) {
+    const struct repl_stream *stream = u->parts.stream;
+    if (uplink_shown_state(u) != UPLINK_LOADING) return 0;
+    return uplink_queued_bytes(u) +
+           (u->state == UPLINK_UP ? stream->backlog.end - stream->applied : u->sync_buffer.end - u->offset);
+}
 
 const char *uplink_state_name(enum uplink_state state) {
     switch (state) {

@@ -103,7 +103,9 @@ struct uplink {
     struct transfer transfer;
     struct backlog sync_buffer; /* the stream from `offset` on; it becomes the backlog */
     struct file_queue *queue;   /* owned, or NULL; the stream after the end of that (uplink_queue.c) */
-    bool queue_was_unreadable;
+    size_t queue_memory;        /* as last counted */
+    bool queue_failed;          /* the next full sync uses no file */
+    uint64_t sync_end;          /* of the writes that have waited for this link's full sync, or 0 */
     struct discarded discarded;
     struct merge *merge;     /* owned; the catch-up in progress, or NULL */
     bool difference_follows; /* the primary has announced that its snapshot is that of the catch-up */
@@ -149,10 +151,17 @@ static inline bool uplink_caught_up(const struct uplink *u) {
 }
 /* Bytes of the stream that wait in memory for the end of the full sync in progress. */
 static inline uint64_t uplink_sync_buffer_bytes(const struct uplink *u) {
-    return u->state == UPLINK_LOADING ? u->sync_buffer.end - u->offset : 0;
+    return u->state == UPLINK_LOADING ? u->sync_buffer.end - u->offset + u->queue_memory : 0;
 }
 static inline uint64_t uplink_queued_bytes(const struct uplink *u) {
     return u->queue ? file_queue_bytes(u->queue) : 0;
+}
+/* All bytes of the stream that a full sync has delayed, and that are not applied yet. */
+uint64_t uplink_sync_waiting_bytes(const struct uplink *u);
+/* For users, a full sync lasts until those are applied. */
+static inline enum uplink_state uplink_shown_state(const struct uplink *u) {
+    return u->state == UPLINK_UP && (u->queue || u->parts.stream->applied < u->sync_end) ? UPLINK_LOADING
+                                                                                         : u->state;
 }
 /* Whether REPLICAOF with the same primary should make the link try again. */
 static inline bool uplink_waits_for_operator(const struct uplink *u) {

@@ -86,11 +86,11 @@ void uplink_flush(struct connection *c);
 void uplink_add_stream(void *uplink, struct slice bytes);
 /* Whether so much input waits in memory that the connection should stop reading. */
 bool uplink_is_full(const struct uplink *u);
-/* Whether the stream that waits in memory for the end of a full sync has passed its bound. */
-bool uplink_sync_buffer_is_full(const struct uplink *u);
 /* These need a queue. The link may go down. */
 bool uplink_queue_has_work(const struct uplink *u);
 void uplink_queue_turn(struct uplink *u);
+void uplink_queue_cron(struct uplink *u);
+void uplink_queue_destroy(struct uplink *u);
 
 /* --- uplink_handshake.c --- */
 
@@ -123,6 +123,8 @@ void uplink_relay_failed(struct uplink *u);
 bool uplink_begin_catch_up(struct uplink *u, struct slice words);
 /* A snapshot of the stream `id` at `offset` follows. */
 void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset);
+/* Whether the stream that waits in memory for the end of a full sync has passed its bound. */
+bool uplink_sync_buffer_is_full(const struct uplink *u);
 /* Takes the bytes that arrive while LOADING. The link may go down. */
 void uplink_load_receive(struct uplink *u, const char *bytes, size_t len);
 /* uplink_turn and uplink_has_work, for a link that is not UP. */

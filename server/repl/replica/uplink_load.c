@@ -12,6 +12,7 @@
 #include "common/base/panic.h"
 #include "common/base/split_number.h"
 #include "common/service/limits.h"
+#include "server/exec/cold_values.h"
 #include "server/keyspace/disk/room.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/keys.h"
@@ -61,11 +62,20 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
     log_notice(parts->log, "MASTER <-> REPLICA sync: receiving streamed RDB from master to parser");
 }
 
+/* Values make room for the writes that no file takes, but only up to maxmemory. */
+bool uplink_sync_buffer_is_full(const struct uplink *u) {
+    const struct keyspace *ks = u->parts.keyspace;
+    uint64_t bytes = uplink_sync_buffer_bytes(u), limit = u->parts.conf->sync_buffer_max;
+    if (u->queue && !file_queue_is_full(u->queue)) return false;
+    if (limit) return bytes > limit;
+    return ks->disk && bytes > disk_excess_bytes_max(ks) && cold_values_buffers_fill_machine(ks);
+}
+
 /* Snapshot and stream share the connection, so the stream alone cannot be left unread. The sync begins again
  * without frames instead, and the primary keeps the stream until the snapshot is sent. */
 static bool exceeds_sync_buffer(struct uplink *u) {
-    uint64_t bytes = uplink_sync_buffer_bytes(u), limit = u->parts.conf->sync_buffer_max;
-    u->stats.sync_buffer_peak = MAX(u->stats.sync_buffer_peak, bytes + uplink_queued_bytes(u));
+    uint64_t limit = u->parts.conf->sync_buffer_max;
+    u->stats.sync_buffer_peak = MAX(u->stats.sync_buffer_peak, uplink_sync_waiting_bytes(u));
     if (u->transfer.form != TRANSFER_FRAMED || u->transfer.ended) return false;
     if (!uplink_sync_buffer_is_full(u)) return false;
     u->sync_overflowed = true;
@@ -151,6 +161,8 @@ static void finish_full_sync(struct uplink *u) {
     uplink_set_state(u, UPLINK_UP);
     u->by_operator = false;
     u->goal = u->offset;
+    u->sync_end = parts->stream->backlog.end;
+    u->queue_failed = false;
     u->rejected[0] = 0;
     u->resync_wanted = false;
     u->retry_delay_us = uplink_first_retry_delay_us(u);

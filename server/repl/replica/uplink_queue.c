@@ -1,13 +1,11 @@
 /* A full sync of values on disk is long, and the writes during it can exceed the memory. So a replica with a
  * disk keeps them in a file, until it has caught up.
  *
- *      LOADING:  stream ─► queue ── only what the file cannot take ──► sync_buffer
- *      UP:       stream ─► queue ── as fast as it is applied ────────► the backlog
+ *      stream ─► queue ── once the link is UP, as fast as it is applied ──► the backlog
  *
+ * What the file cannot take waits in the queue's memory, which counts as that of the backlog.
  * Queued bytes are not acknowledged, and end with the link like all that was not applied. */
-#include "server/exec/cold_values.h"
 #include "server/keyspace/disk/disk.h"
-#include "server/keyspace/disk/room.h"
 #include "server/repl/replica/uplink_int.h"
 #include <sys/param.h>
 
@@ -36,60 +34,83 @@ static void create_queue(struct uplink *u, const struct segments *values) {
     u->queue = file_queue_create(&conf, *u->parts.persist->folder);
 }
 
+static void count_memory(struct uplink *u) {
+    struct backlog_memory *memory = &u->parts.stream->memory;
+    memory->bytes -= u->queue_memory;
+    u->queue_memory = u->queue ? file_queue_memory_bytes(u->queue) : 0;
+    memory->bytes += u->queue_memory;
+    memory->changed(memory);
+}
+
+void uplink_queue_destroy(struct uplink *u) {
+    file_queue_destroy(&u->queue);
+    count_memory(u);
+}
+
 void uplink_add_stream(void *uplink, struct slice bytes) {
     struct uplink *u = uplink;
     const struct disk *disk = u->parts.keyspace->disk;
-    if (disk && !u->queue && !u->queue_was_unreadable && uplink_sync_buffer_bytes(u) > MEMORY_BYTES_MAX)
+    if (disk && !u->queue && !u->queue_failed && uplink_sync_buffer_bytes(u) > MEMORY_BYTES_MAX)
         create_queue(u, &disk->file);
-    if (u->queue)
+    if (u->queue) {
         resp_raw(file_queue_input(u->queue), bytes.ptr, bytes.len);
-    else
+        count_memory(u);
+    } else {
         take(u, bytes);
+    }
 }
 
 static uint64_t unparsed_bytes(const struct uplink *u) {
     return u->parts.stream->backlog.end - u->parts.apply->taken;
 }
 
-static bool queue_is_congested(const struct uplink *u) {
-    return u->queue && file_queue_memory_bytes(u->queue) > MEMORY_BYTES_MAX;
-}
-
+/* A full file does not stop a sync, because the rest of the snapshot comes after the stream's bytes. */
 bool uplink_is_full(const struct uplink *u) {
-    if (queue_is_congested(u)) return true;
-    if (u->state == UPLINK_UP) return u->queue == NULL && unparsed_bytes(u) > AHEAD_MAX;
+    bool is_congested = u->queue_memory > MEMORY_BYTES_MAX;
+    if (u->state == UPLINK_UP) return u->queue ? is_congested : unparsed_bytes(u) > AHEAD_MAX;
+    if (is_congested && (!file_queue_is_full(u->queue) || uplink_sync_buffer_is_full(u))) return true;
     return u->state == UPLINK_LOADING && transfer_is_full(&u->transfer);
 }
 
-/* Values make room for the writes that the file cannot take, but only up to maxmemory. */
-bool uplink_sync_buffer_is_full(const struct uplink *u) {
-    const struct keyspace *ks = u->parts.keyspace;
-    uint64_t bytes = uplink_sync_buffer_bytes(u), limit = u->parts.conf->sync_buffer_max;
-    if (limit) return bytes > limit;
-    return ks->disk && bytes > disk_excess_bytes_max(ks) && cold_values_buffers_fill_machine(ks);
+static bool wants_more(const struct uplink *u) {
+    return u->state == UPLINK_UP && unparsed_bytes(u) < MEMORY_BYTES_MAX;
 }
 
-/* The rest of the snapshot arrives only if the stream before it is read. */
-static bool wants_more(const struct uplink *u) {
-    if (u->state == UPLINK_UP) return unparsed_bytes(u) < MEMORY_BYTES_MAX;
-    return queue_is_congested(u) && file_queue_is_full(u->queue) &&
-           !(u->transfer.ended && uplink_sync_buffer_is_full(u));
+static bool is_drained(const struct uplink *u) {
+    return u->state == UPLINK_UP && file_queue_bytes(u->queue) == 0;
 }
 
 bool uplink_queue_has_work(const struct uplink *u) {
-    return file_queue_has_work(u->queue, wants_more(u)) ||
+    return file_queue_has_work(u->queue, wants_more(u)) || is_drained(u) ||
+           u->queue_memory != file_queue_memory_bytes(u->queue) ||
            (io_stream_recv_paused(&u->connection->stream) && !uplink_is_full(u));
+}
+
+static void give_up(struct uplink *u, const char *trouble) {
+    log_warning(u->parts.log,
+                "The file with the writes that arrived during the full sync %s. Check the disk of '%s'. "
+                "The next full sync keeps those writes in memory.",
+                trouble, *u->parts.persist->folder);
+    uplink_go_down(u);
+    u->queue_failed = true;
 }
 
 void uplink_queue_turn(struct uplink *u) {
     if (!file_queue_turn(u->queue, wants_more(u))) {
-        u->queue_was_unreadable = true;
-        log_warning(u->parts.log,
-                    "Cannot read the file with the writes that arrived during the full sync. "
-                    "The primary is asked again, and syncs use no file until the server restarts.");
-        uplink_go_down(u);
+        give_up(u, "cannot be read");
         return;
     }
-    if (file_queue_bytes(u->queue) == 0 && u->state == UPLINK_UP) file_queue_destroy(&u->queue);
+    count_memory(u);
+    if (is_drained(u)) {
+        u->sync_end = u->parts.stream->backlog.end;
+        uplink_queue_destroy(u);
+    }
     if (!uplink_is_full(u)) io_stream_recv_resume(&u->connection->stream);
+}
+
+/* It comes before the link's timeout, which would blame the primary. */
+void uplink_queue_cron(struct uplink *u) {
+    if (file_queue_busy_us(u->queue) > (int64_t)u->parts.conf->timeout_s * SECOND_US / 2 &&
+        !uplink_is_merging(u))
+        give_up(u, "hangs");
 }
