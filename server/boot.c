@@ -351,6 +351,11 @@ static bool start_acl(struct server *s) {
     return acl_start(s->acl, &parts);
 }
 
+static bool data_is_incomplete(void *server) {
+    const struct server *s = server;
+    return s->persist.loading || uplink_shown_state(&s->repl.uplink) == UPLINK_LOADING;
+}
+
 static bool open_shared(struct server *s) {
     struct shared_parts parts = {.io = s->io,
                                  .log = &s->log,
@@ -361,7 +366,8 @@ static bool open_shared(struct server *s) {
                                  .names = &s->exec_conf.names,
                                  .dir = (const char *const *)&s->compat.dir,
                                  .loading = &s->persist.loading,
-                                 .loading_shadow = &s->persist.loading_shadow};
+                                 .is_incomplete = data_is_incomplete,
+                                 .server = s};
     struct state_file_owner server = {.io = s->io, .files = &s->files, .port = port_of(s)};
     buf_append_str(&server.dbfilename, s->persist.conf.dbfilename);
     bool ok = shared_open(&s->shared, &parts, &server);
@@ -418,7 +424,8 @@ static bool start_disk(struct server *s) {
                                                      .keyspace = &s->keyspace,
                                                      .exec = s->exec,
                                                      .loading = &s->persist.loading,
-                                                     .loading_shadow = &s->persist.loading_shadow,
+                                                     .is_incomplete = data_is_incomplete,
+                                                     .server = s,
                                                      .dir = (const char *const *)&s->compat.dir,
                                                      .client_memory = net_counted_memory,
                                                      .net = s->net,

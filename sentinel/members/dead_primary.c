@@ -34,8 +34,8 @@ struct server *dead_primary_stand_in(const struct monitored *mon, const struct g
     LIST_EACH(struct server, s, &g->servers, group_link) {
         if (s->reported_id[0]) return NULL; /* the group has a record, which is joined or rebuilt */
         if (!is_orphan(s, primary)) continue;
-        if (s->info.link_up) return NULL; /* only this sentinel cannot reach the primary */
-        has_data |= s->info.offset > 1;   /* a replica that has never synced reports 0 or 1 */
+        if (s->info.link_up || s->info.syncs) return NULL; /* only this sentinel cannot reach the primary */
+        has_data |= s->info.offset > 1; /* a replica that has never synced reports 0 or 1 */
         if (lowest == NULL || has_lower_address(s, lowest)) lowest = s;
     }
     return has_data ? lowest : NULL;

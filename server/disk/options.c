@@ -15,7 +15,7 @@ static bool check_lower_limit(const struct disk_owner *o, uint32_t limit, struct
         (double)MIN(segments_occupied(f), (uint64_t)cold.bytes / 3 * 4) * (1 + 1.0 / DISK_MARGIN_SHARE);
     needed += MIN(needed, f->segment_bytes); /* for values that are read, and leave again */
     if (limit >= MIN(f->limit, o->used_limit)) return true;
-    if (*o->parts.loading || *o->parts.loading_shadow)
+    if (o->parts.is_incomplete(o->parts.server))
         return conf_fail(
             err, "the data is still being loaded, and may not fit. Try again after the load or full sync");
     if (needed <= (double)capacity) return true;

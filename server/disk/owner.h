@@ -22,7 +22,9 @@ struct disk_parts {
     struct keyspace *keyspace;
     struct exec *exec;
     const char *const *dir;
-    const bool *loading, *loading_shadow;
+    const bool *loading;
+    bool (*is_incomplete)(void *server); /* during a load or a full sync */
+    void *server;
     size_t (*client_memory)(void *net, size_t *reply_bytes);
     void *net;
     bool *comes_into_use; /* see `in_use` of struct module */

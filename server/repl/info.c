@@ -166,5 +166,5 @@ void repl_cmd_role(struct call *call) {
     resp_bulk_cstr(w, r->uplink.host);
     resp_int(w, r->uplink.port);
     resp_bulk_cstr(w, uplink_state_name(uplink_shown_state(&r->uplink)));
-    resp_int(w, r->uplink.state == UPLINK_UP ? (int64_t)r->stream.applied : -1);
+    resp_int(w, uplink_shown_state(&r->uplink) == UPLINK_UP ? (int64_t)r->stream.applied : -1);
 }

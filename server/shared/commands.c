@@ -75,7 +75,7 @@ static bool check_options(const struct shared *sh, const struct call *change) {
                         option->name);
             return false;
         }
-        if (slice_is(change->argv[i], "maxdisk") && *sh->parts.loading) {
+        if (slice_is(change->argv[i], "maxdisk") && sh->parts.is_incomplete(sh->parts.server)) {
             resp_error(change->reply, "TRYAGAIN This server is loading its data, so nothing was changed");
             return false;
         }
@@ -253,7 +253,7 @@ static void join_deployment(struct shared *sh, uint64_t deployment) {
 /* A newer entry with this server's maxdisk replaces the one that it has refused, here and on all members.
  * Each refusal raises the value, so they come to an end. */
 static void overrule_lower_maxdisk(struct shared *sh, const struct call *call) {
-    if (shared_data_is_loading(sh) || !shared_owes_lower_maxdisk(sh)) return;
+    if (sh->parts.is_incomplete(sh->parts.server) || !shared_owes_lower_maxdisk(sh)) return;
     log_warning(sh->parts.log, "The values of this server do not fit the lower maxdisk that was set for all "
                                "servers. It keeps its maxdisk, and the others get that too");
     add_entry(sh, call, SHARED_OPTION, SLICE("maxdisk"));

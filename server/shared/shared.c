@@ -50,7 +50,8 @@ bool shared_owes_lower_maxdisk(const struct shared *sh) {
 static bool set_option(struct shared *sh, const struct shared_entry *e) {
     struct resp_writer reply;
     if (shared_is_withdrawal(e)) return true;
-    if (!is_shared_option(sh, e) || (shared_data_is_loading(sh) && is_lower_maxdisk(sh, e))) return false;
+    if (!is_shared_option(sh, e) || (sh->parts.is_incomplete(sh->parts.server) && is_lower_maxdisk(sh, e)))
+        return false;
     resp_writer_init(&reply, sh->parts.pool);
     conf_set(sh->parts.conf, (struct slice[]){e->name, e->text}, 2,
              (struct conf_caller){.loading = *sh->parts.loading}, &reply);

@@ -24,7 +24,9 @@ struct shared_parts {
     struct guard *guard;
     const struct command_names *names;
     const char *const *dir;
-    const bool *loading, *loading_shadow;
+    const bool *loading;
+    bool (*is_incomplete)(void *server); /* during a load or a full sync */
+    void *server;
 };
 
 struct shared {
@@ -62,9 +64,5 @@ bool shared_is_withdrawal(const struct shared_entry *e);
 extern const struct command_binding shared_bindings[];
 
 extern const struct module shared_module; /* self: the struct shared */
-
-static inline bool shared_data_is_loading(const struct shared *sh) {
-    return *sh->parts.loading || *sh->parts.loading_shadow;
-}
 
 #endif

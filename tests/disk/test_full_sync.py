@@ -76,15 +76,23 @@ def test_writes_do_not_fill_the_machine(sandbox, event):
     assert ("cannot be read" in sync.replica.log()) == (event == "damage")
 
 
+@pytest.mark.parametrize("reconnects", [False, True])
 @pytest.mark.parametrize("maxdisk", ["100mb", 0])
-def test_replica_is_in_sync_only_after_the_writes(sandbox, maxdisk):
+def test_replica_is_in_sync_only_after_the_writes(sandbox, maxdisk, reconnects):
     sync = Sync(sandbox, "--maxdisk", maxdisk)
+    sync.client.config_set("repl-backlog-size", "100mb")
     sync.write()
     sync.wait_for_writes()
     sync.replica.run("CLIENT", "PAUSE", 600000, "WRITE")
     sync.replica.run("CONFIG", "SET", "replica-serve-stale-data", "no")
     sync.hurry()
     sync.wait_for_log("Finished with success")
+    if reconnects:
+        sync.replica.client().client_kill_filter(_type="master")
+        sync.wait_for_log("Successful partial")
+    if maxdisk:
+        with pytest.raises(redis.ResponseError, match="still being loaded"):
+            sync.replica.run("CONFIG", "SET", "maxdisk", "90mb")
     assert (sync.field("master_link_status"), sync.field("master_sync_in_progress")) == ("down", 1)
     assert sync.field("not_ready_reason") != "none" and sync.replica.client().role()[3] == b"sync"
     with pytest.raises(redis.ResponseError, match="MASTERDOWN"):

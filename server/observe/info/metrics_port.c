@@ -61,8 +61,9 @@ static const char *why_not_ready(struct monitoring *m) {
     if (cluster_enabled(sys->cluster) && !cluster_is_up(sys->cluster))
         return "It has no map of the slots, or some slots have no owner.";
     const char *reason = why_role_is_unproved(port->guard);
-    if (reason == NULL && repl_is_replica(sys->repl) && uplink_shown_state(&sys->repl->uplink) != UPLINK_UP)
-        return "The link to its primary is down.";
+    enum uplink_state link = uplink_shown_state(&sys->repl->uplink);
+    if (reason == NULL && link != UPLINK_NONE && link != UPLINK_UP)
+        return link == UPLINK_LOADING ? "Its full sync has not ended." : "The link to its primary is down.";
     return reason ? reason : why_indexes_are_awaited(port);
 }
 

@@ -33,7 +33,7 @@ void uplink_set_state(struct uplink *u, enum uplink_state state) {
     u->state = state;
     u->began_us = u->heard_us = io_now_us(u->parts.io);
     if (state != UPLINK_UP) return;
-    u->sync_overflowed = u->catch_up_failed = false;
+    u->sync_overflowed = u->catch_up_failed = u->queue_failed = false;
     if (u->stats.was_up) u->stats.down_us += u->began_us - u->down_since_us;
     u->stats.was_up = true;
 }
@@ -46,7 +46,6 @@ void uplink_disconnect(struct uplink *u) {
                     "The full sync ends early: %llu bytes of the primary's writes are not applied",
                     (unsigned long long)uplink_sync_waiting_bytes(u));
     if (u->queue) uplink_queue_destroy(u);
-    u->sync_end = 0;
     if (u->state == UPLINK_UP) {
         apply_end(u->parts.apply);
         u->down_since_us = io_now_us(u->parts.io);
@@ -163,6 +162,7 @@ void uplink_follow(struct uplink *u, const char *host, int port, bool by_operato
 void uplink_leave(struct uplink *u) {
     forget_rejection(u);
     u->resync_wanted = false;
+    u->sync_end = 0;
     discarded_cancel(&u->discarded);
     uplink_disconnect(u);
     mem_free(u->host);
@@ -341,7 +341,7 @@ void uplink_cron(struct uplink *u) {
 
 uint64_t uplink_sync_waiting_bytes(const struct uplink *u) {
     const struct repl_stream *stream = u->parts.stream;
-    if (uplink_shown_state(u) != UPLINK_LOADING) return 0;
+    if (u->queue == NULL && uplink_shown_state(u) != UPLINK_LOADING) return 0;
     return uplink_queued_bytes(u) +
            (u->state == UPLINK_UP ? stream->backlog.end - stream->applied : u->sync_buffer.end - u->offset);
 }

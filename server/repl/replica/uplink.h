@@ -105,7 +105,7 @@ struct uplink {
     struct file_queue *queue;   /* owned, or NULL; the stream after the end of that (uplink_queue.c) */
     size_t queue_memory;        /* as last counted */
     bool queue_failed;          /* the next full sync uses no file */
-    uint64_t sync_end;          /* of the writes that have waited for this link's full sync, or 0 */
+    uint64_t sync_end;          /* of the writes that have waited for the latest full sync, or 0 */
     struct discarded discarded;
     struct merge *merge;     /* owned; the catch-up in progress, or NULL */
     bool difference_follows; /* the primary has announced that its snapshot is that of the catch-up */
@@ -158,10 +158,9 @@ static inline uint64_t uplink_queued_bytes(const struct uplink *u) {
 }
 /* All bytes of the stream that a full sync has delayed, and that are not applied yet. */
 uint64_t uplink_sync_waiting_bytes(const struct uplink *u);
-/* For users, a full sync lasts until those are applied. */
+/* For users, a full sync lasts until the writes that arrived with its snapshot are applied. */
 static inline enum uplink_state uplink_shown_state(const struct uplink *u) {
-    return u->state == UPLINK_UP && (u->queue || u->parts.stream->applied < u->sync_end) ? UPLINK_LOADING
-                                                                                         : u->state;
+    return u->state == UPLINK_UP && u->parts.stream->applied < u->sync_end ? UPLINK_LOADING : u->state;
 }
 /* Whether REPLICAOF with the same primary should make the link try again. */
 static inline bool uplink_waits_for_operator(const struct uplink *u) {

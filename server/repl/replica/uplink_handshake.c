@@ -183,6 +183,7 @@ static void continue_stream(struct uplink *u, struct slice id, uint64_t goal) {
     log_notice(u->parts.log, "Successful partial resynchronization with master.");
     discarded_cancel(&u->discarded);
     u->goal = goal;
+    if (!slice_is(id, stream->id)) u->sync_end = 0; /* a new primary may lack those writes */
     u->retry_delay_us = uplink_first_retry_delay_us(u);
     if (id.len == STREAM_ID_LEN && !slice_is(id, stream->id) && !is_later_epoch(stream, id)) {
         char text[STREAM_ID_LEN + 1];

@@ -160,9 +160,7 @@ static void finish_full_sync(struct uplink *u) {
     end_loading(u);
     uplink_set_state(u, UPLINK_UP);
     u->by_operator = false;
-    u->goal = u->offset;
-    u->sync_end = parts->stream->backlog.end;
-    u->queue_failed = false;
+    u->goal = u->sync_end = parts->stream->backlog.end + uplink_queued_bytes(u);
     u->rejected[0] = 0;
     u->resync_wanted = false;
     u->retry_delay_us = uplink_first_retry_delay_us(u);

@@ -101,10 +101,7 @@ void uplink_queue_turn(struct uplink *u) {
         return;
     }
     count_memory(u);
-    if (is_drained(u)) {
-        u->sync_end = u->parts.stream->backlog.end;
-        uplink_queue_destroy(u);
-    }
+    if (is_drained(u)) uplink_queue_destroy(u);
     if (!uplink_is_full(u)) io_stream_recv_resume(&u->connection->stream);
 }
 
