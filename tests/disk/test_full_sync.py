@@ -103,17 +103,22 @@ def test_replica_is_in_sync_only_after_the_writes(sandbox, maxdisk, reconnects):
     sync.assert_complete()
 
 
-def test_hung_file_is_named_and_given_up(sandbox):
+@pytest.mark.parametrize("recovers", [False, True])
+def test_hung_file(sandbox, recovers):
     sandbox.engine = "epoll"
-    sync = Sync(sandbox, "--repl-timeout", 10, env={"LD_PRELOAD": sandbox.preload_library(pathlib.Path(__file__).with_name("stalled_disk.c"))})
+    sync = Sync(sandbox, "--repl-timeout", 1000, env={"LD_PRELOAD": sandbox.preload_library(pathlib.Path(__file__).with_name("stalled_disk.c"))})
     sign = sync.replica.folder / "writes-stall"
     sandbox.on_close(sign.unlink, True)
     sign.touch()
     sync.write()
-    sync.wait_for_log("hangs. Check the disk")
+    sync.wait_for_writes()
+    if not recovers:
+        sync.replica.run("CONFIG", "SET", "repl-timeout", 10)
+        sync.wait_for_log("hangs. Check the disk")
     sign.unlink()
     sync.hurry()
     sync.assert_complete()
+    assert (sync.primary.info("stats")["sync_full"] == 1) == recovers
 
 
 def test_maxdisk_can_only_grow_meanwhile(sandbox):

@@ -87,6 +87,7 @@ void uplink_add_stream(void *uplink, struct slice bytes);
 /* Whether so much input waits in memory that the connection should stop reading. */
 bool uplink_is_full(const struct uplink *u);
 /* These need a queue. The link may go down. */
+bool uplink_queue_takes_more(const struct uplink *u);
 bool uplink_queue_has_work(const struct uplink *u);
 void uplink_queue_turn(struct uplink *u);
 void uplink_queue_cron(struct uplink *u);

@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #define MEMORY_BYTES_MAX ((size_t)1 << 20) /* on each side of the file */
+#define STALL_US         250000
 
 static void take(void *uplink, struct slice bytes) {
     struct uplink *u = uplink;
@@ -64,11 +65,16 @@ static uint64_t unparsed_bytes(const struct uplink *u) {
     return u->parts.stream->backlog.end - u->parts.apply->taken;
 }
 
-/* A full file does not stop a sync, because the rest of the snapshot comes after the stream's bytes. */
+bool uplink_queue_takes_more(const struct uplink *u) {
+    return !file_queue_is_full(u->queue) && file_queue_busy_us(u->queue) < STALL_US;
+}
+
+/* A full or stalled file does not stop a sync, because the rest of the snapshot comes after the stream's
+ * bytes, and the primary's writers may wait for that snapshot. */
 bool uplink_is_full(const struct uplink *u) {
     bool is_congested = u->queue_memory > MEMORY_BYTES_MAX;
     if (u->state == UPLINK_UP) return u->queue ? is_congested : unparsed_bytes(u) > AHEAD_MAX;
-    if (is_congested && (!file_queue_is_full(u->queue) || uplink_sync_buffer_is_full(u))) return true;
+    if (is_congested && (uplink_queue_takes_more(u) || uplink_sync_buffer_is_full(u))) return true;
     return u->state == UPLINK_LOADING && transfer_is_full(&u->transfer);
 }
 
