@@ -53,11 +53,11 @@ def make_change_without(deployment, absent, *words):
 
 
 def users(server):
-    return set(server.run("ACL", "USERS"))
+    return set(server.retrying_client().acl_users())
 
 
 def option(server, name):
-    return server.client(decode_responses=True).config_get(name)[name]
+    return server.retrying_client(decode_responses=True).config_get(name)[name]
 
 
 def make_changes(deployment):
