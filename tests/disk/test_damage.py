@@ -759,3 +759,13 @@ def test_variables_that_fill_the_memory_of_scripts_give_an_error(sandbox, in_mul
         with pytest.raises(redis.ResponseError, match="memory"):
             client.pipeline(transaction=in_multi).fcall("grow", 0).execute()
     assert client.ping()
+
+
+def test_multi_whose_sort_meets_a_damaged_value_is_undone(sandbox):
+    server = sandbox.server(*ALL_COLD)
+    fill(server, range(10))
+    damage(server, name(3))
+    client = server.client()
+    with pytest.raises(redis.exceptions.ExecAbortError, match="IOERR"):
+        client.pipeline().rpush("queue", name(3)).sort("queue", alpha=True, get="*").execute()
+    assert not client.exists("queue")
