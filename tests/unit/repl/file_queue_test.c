@@ -49,7 +49,8 @@ static int64_t pass_through(struct disk disk) {
                                    .owner = &received};
     struct file_queue *queue = file_queue_create(&conf, ".");
     int64_t peak = 0;
-    for (unsigned turn = 0; turn < 400; turn++) {
+    for (unsigned turn = 0; expected.len < 12 * MB || file_queue_bytes(queue); turn++) {
+        assert_true(turn < 1000);
         uint64_t words[25001];
         if (expected.len < 12 * MB) {
             for (size_t i = 0; i < sizeof(words) / sizeof(*words); i++)
