@@ -102,10 +102,10 @@ struct uplink {
     uint64_t offset;
     struct transfer transfer;
     struct backlog sync_buffer; /* the stream from `offset` on; it becomes the backlog */
-    struct file_queue *queue;   /* owned, or NULL; the stream after the end of that (uplink_queue.c) */
-    size_t queue_memory;        /* as last counted */
+    struct file_queue *queue;   /* owned, or NULL; the newest bytes of the stream (uplink_queue.c) */
+    size_t queue_memory;        /* the queue's share of the backlog's memory */
     bool queue_failed;          /* the next full sync uses no file */
-    uint64_t sync_end;          /* of the writes that have waited for the latest full sync, or 0 */
+    uint64_t sync_end;          /* the offset after the latest full sync's buffered writes, or 0 */
     struct discarded discarded;
     struct merge *merge;     /* owned; the catch-up in progress, or NULL */
     bool difference_follows; /* the primary has announced that its snapshot is that of the catch-up */

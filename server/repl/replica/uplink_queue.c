@@ -111,7 +111,7 @@ void uplink_queue_turn(struct uplink *u) {
     if (!uplink_is_full(u)) io_stream_recv_resume(&u->connection->stream);
 }
 
-/* It comes before the link's timeout, which would blame the primary. */
+/* This check fires before the link's timeout, which would blame the primary. */
 void uplink_queue_cron(struct uplink *u) {
     if (file_queue_busy_us(u->queue) > (int64_t)u->parts.conf->timeout_s * SECOND_US / 2 &&
         !uplink_is_merging(u))

@@ -42,7 +42,7 @@ bool upvalues_hold_data(lua_State *L, int function) {
     return has_data;
 }
 
-/* Returns 0 for a long string. Its address alone may have been that of another. */
+/* Returns 0 for a long string. Its address proves nothing, because Lua reuses addresses. */
 static uint64_t add_to_digest(lua_State *L, uint64_t digest) {
     int type = lua_type(L, -1);
     size_t len = 0;
