@@ -5,6 +5,7 @@
 #include "server/commands/support/journal.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/disk/room.h"
+#include "server/keyspace/feed.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/sliced.h"
 #include "server/keyspace/request/trial.h"
@@ -232,6 +233,7 @@ static void cmd_swapdb(struct call *call) {
         return;
     }
     key_swap_databases(call->keyspace, a, b);
+    if (feed_is_on(call->keyspace)) disk_note_lost_coverage(call->keyspace);
     key_changed_more(call, 1);
     resp_ok(call->reply);
 }

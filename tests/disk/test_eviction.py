@@ -17,13 +17,14 @@ def test_a_full_cache_evicts_little_more_than_it_must(sandbox):
         assert client.dbsize() > 0.85 * most
 
 
-def test_keys_that_enter_an_index_stay_in_memory_until_it_is_dropped(sandbox):
+@pytest.mark.parametrize("release", ["FT.DROPINDEX i", "SWAPDB 0 1"])
+def test_keys_that_enter_an_index_stay_in_memory_until_they_leave_it(sandbox, release):
     client = sandbox.server(*SMALL_DISK, "--maxdisk", "100mb").client()
     for n in range(2000):
         client.hset("old:%d" % n, "text", os.urandom(15000))
     client.execute_command("FT.CREATE", "i", "PREFIX", 1, "new:", "SCHEMA", "n", "NUMERIC")
-    with pytest.raises(redis.ResponseError, match="do not fit into maxmemory"):
+    with pytest.raises(redis.ResponseError, match="Renamed .* do not fit into maxmemory"):
         all(client.rename("old:%d" % n, "new:%d" % n) for n in range(2000))
     assert client.info("memory")["used_memory"] < 20 << 20
-    assert client.pipeline(transaction=False).execute_command("FT.DROPINDEX", "i").set("more", "x").execute()
-    assert client.dbsize() == 2001
+    assert client.pipeline(transaction=False).execute_command(*release.split()).set("more", "x").execute()
+    assert sum(db["keys"] for db in client.info("keyspace").values()) == 2001

@@ -114,6 +114,6 @@ const char *disk_request_refusal(const struct fetch_pass *pass) {
     if (pass->error) return pass->error;
     if (pass->renames && pass->count && disk_is_exhausted(pass->keyspace) &&
         disk_excess_error(pass->keyspace))
-        return DISK_REQUEST_ERROR;
+        return "OOM Renamed or moved values from disk do not fit into maxmemory. Raise it, or delete keys";
     return disk_request_is_too_large(pass) ? DISK_REQUEST_ERROR : NULL;
 }

@@ -31,7 +31,7 @@ typedef bool disk_coverage(const void *arg, const struct entry *e);
 bool disk_index_fits(struct database *db, disk_coverage *covers, const void *arg);
 /* The same after SWAPDB, which leaves indexes with their numbers. */
 bool disk_swap_fits(struct database *a, struct database *b);
-/* Call when an index is dropped. Writers then wait until its documents have gone to disk. */
+/* Call when keys may have left an index. Writers then wait until their values have gone to disk. */
 void disk_note_lost_coverage(struct keyspace *ks);
 
 /* The most that a job in the background may fetch at once. */
