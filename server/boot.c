@@ -353,7 +353,7 @@ static bool start_acl(struct server *s) {
 
 static bool data_is_incomplete(void *server) {
     const struct server *s = server;
-    return s->persist.loading || uplink_shown_state(&s->repl.uplink) == UPLINK_LOADING;
+    return s->persist.loading || uplink_awaits_sync_data(&s->repl.uplink);
 }
 
 static bool open_shared(struct server *s) {

@@ -130,8 +130,10 @@ static void track_replica_progress(struct guard *g) {
         g->data_complete = false;
         g->caught_up_epoch = GUARD_NO_EPOCH;
     }
-    if (uplink_caught_up(u) && g->caught_up_epoch != (int64_t)u->epoch) {
-        g->data_complete = true;
+    /* A snapshot has all that this server ever acknowledged, but readers also expect the writes after it. */
+    bool catches_up = uplink_caught_up(u) && g->caught_up_epoch != (int64_t)u->epoch;
+    g->data_complete |= catches_up;
+    if (catches_up && uplink_shown_state(u) == UPLINK_UP) {
         g->caught_up_epoch = (int64_t)u->epoch;
         g->replaced_us = 0;
         if (guard_state_withholds_replies(g->state)) guard_fail_withheld_replies(g);

@@ -101,6 +101,6 @@ void guard_publish(struct guard *g) {
     BOARD_PUT(b->offset, g->parts.repl->stream.applied);
     BOARD_PUT(b->state, (uint32_t)guard_member_state(g));
     BOARD_PUT(b->promised, guard_promised_replicas(g));
-    BOARD_PUT(b->linked, g->parts.repl->uplink.state == UPLINK_UP);
+    BOARD_PUT(b->linked, uplink_shown_state(&g->parts.repl->uplink) == UPLINK_UP);
     BOARD_PUT(b->turn_since_us, 0);
 }

@@ -33,7 +33,7 @@ static void write_uplink(const struct repl *r, struct buf *out) {
     LINE("master_last_io_seconds_ago:%lld\r\nmaster_sync_in_progress:%d\r\n",
          up ? seconds_since(r, u->heard_us) : -1, syncs);
     LINE("slave_read_repl_offset:%llu\r\nslave_repl_offset:%llu\r\n",
-         (unsigned long long)(r->stream.backlog.end + (u->state == UPLINK_UP ? uplink_queued_bytes(u) : 0)),
+         (unsigned long long)(u->state == UPLINK_UP ? uplink_received_offset(u) : r->stream.backlog.end),
          (unsigned long long)r->stream.applied);
     if (syncs) write_sync_progress(r, out);
     if (!up) LINE("master_link_down_since_seconds:%lld\r\n", seconds_since(r, u->down_since_us));

@@ -442,9 +442,11 @@ static void note_full_resync(struct call *call, int64_t wanted) {
             r->stream.previous_id[0] ? r->stream.previous_id : "0000000000000000000000000000000000000000");
 }
 
-static const char *sync_error(const struct repl *r) {
+/* A relay's follower may start before the end of the relay's full sync, because its primary names a goal. */
+static const char *sync_error(const struct repl *r, const struct replica *replica) {
+    bool is_follower = replica && replica_prefers_catch_up(replica);
     if (r->failover.state != FAILOVER_NONE) return "NOMASTERLINK Can't SYNC while failing over";
-    if (repl_is_replica(r) && r->uplink.state != UPLINK_UP)
+    if (repl_is_replica(r) && (is_follower ? r->uplink.state : uplink_shown_state(&r->uplink)) != UPLINK_UP)
         return "NOMASTERLINK Can't SYNC while not connected with my master";
     return NULL;
 }
@@ -485,7 +487,7 @@ static void cmd_sync(struct call *call) {
     char name[IO_ADDR_TEXT_MAX + 16];
     if (call->session->flags & SESSION_REPLICA) return;
     if (!handle_failover(call)) return;
-    const char *error = sync_error(r);
+    const char *error = sync_error(r, call->session->replica);
     if (error) {
         resp_error(call->reply, error);
         return;

@@ -33,7 +33,7 @@ void uplink_set_state(struct uplink *u, enum uplink_state state) {
     u->state = state;
     u->began_us = u->heard_us = io_now_us(u->parts.io);
     if (state != UPLINK_UP) return;
-    u->sync_overflowed = u->catch_up_failed = u->queue_failed = false;
+    u->sync_overflowed = u->catch_up_failed = u->lacks_snapshot = false;
     if (u->stats.was_up) u->stats.down_us += u->began_us - u->down_since_us;
     u->stats.was_up = true;
 }
@@ -161,7 +161,7 @@ void uplink_follow(struct uplink *u, const char *host, int port, bool by_operato
 
 void uplink_leave(struct uplink *u) {
     forget_rejection(u);
-    u->resync_wanted = false;
+    u->resync_wanted = u->lacks_snapshot = false;
     u->sync_end = 0;
     discarded_cancel(&u->discarded);
     uplink_disconnect(u);
@@ -256,8 +256,9 @@ void uplink_record_stored(struct uplink *u) {
 
 static void apply_stream(struct uplink *u, int64_t budget_us) {
     struct apply *a = u->parts.apply;
-    apply_run(a, budget_us);
     const struct repl_stream *stream = u->parts.stream;
+    uint64_t applied = stream->applied;
+    apply_run(a, budget_us);
     if (a->ack_wanted) {
         u->asked_us = io_now_us(u->parts.io);
         uplink_send_ack(u);
@@ -269,9 +270,11 @@ static void apply_stream(struct uplink *u, int64_t budget_us) {
         replicas_disconnect(u->parts.replicas); /* they reconnect and learn the new id */
     }
     a->id_changed = false;
-    if (io_stream_recv_paused(&u->connection->stream) && stream->backlog.end - a->taken <= AHEAD_MAX / 2 &&
-        !uplink_is_full(u))
-        io_stream_recv_resume(&u->connection->stream);
+    if (io_stream_recv_paused(&u->connection->stream)) {
+        if (stream->applied != applied) u->heard_us = io_now_us(u->parts.io); /* the primary is not silent */
+        if (stream->backlog.end - a->taken <= AHEAD_MAX / 2 && !uplink_is_full(u))
+            io_stream_recv_resume(&u->connection->stream);
+    }
     if (unlikely(a->error.stops)) {
         reject_command(u);
     } else if (a->lacks_value) {
@@ -340,10 +343,8 @@ void uplink_cron(struct uplink *u) {
 /* --- queries --- */
 
 uint64_t uplink_sync_waiting_bytes(const struct uplink *u) {
-    const struct repl_stream *stream = u->parts.stream;
     if (u->queue == NULL && uplink_shown_state(u) != UPLINK_LOADING) return 0;
-    return uplink_queued_bytes(u) +
-           (u->state == UPLINK_UP ? stream->backlog.end - stream->applied : u->sync_buffer.end - u->offset);
+    return uplink_received_offset(u) - (u->state == UPLINK_UP ? u->parts.stream->applied : u->offset);
 }
 
 const char *uplink_state_name(enum uplink_state state) {

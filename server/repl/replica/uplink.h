@@ -105,6 +105,7 @@ struct uplink {
     struct file_queue *queue;   /* owned, or NULL; the newest bytes of the stream (uplink_queue.c) */
     size_t queue_memory;        /* the queue's share of the backlog's memory */
     bool queue_failed;          /* the next full sync uses no file */
+    bool lacks_snapshot;        /* a full sync has begun, and the link has not been up since */
     uint64_t sync_end;          /* the offset after the latest full sync's buffered writes, or 0 */
     struct discarded discarded;
     struct merge *merge;     /* owned; the catch-up in progress, or NULL */
@@ -153,8 +154,13 @@ static inline bool uplink_caught_up(const struct uplink *u) {
 static inline uint64_t uplink_sync_buffer_bytes(const struct uplink *u) {
     return u->state == UPLINK_LOADING ? u->sync_buffer.end - u->offset + u->queue_memory : 0;
 }
-static inline uint64_t uplink_queued_bytes(const struct uplink *u) {
-    return u->queue ? file_queue_bytes(u->queue) : 0;
+static inline uint64_t uplink_received_offset(const struct uplink *u) {
+    return (u->state == UPLINK_LOADING ? u->sync_buffer.end : u->parts.stream->backlog.end) +
+           (u->queue ? file_queue_bytes(u->queue) : 0);
+}
+/* Whether a full sync, also an interrupted one, has yet to bring data of unknown size. */
+static inline bool uplink_awaits_sync_data(const struct uplink *u) {
+    return u->lacks_snapshot || u->queue || u->parts.stream->applied < u->sync_end;
 }
 /* All bytes of the stream that a full sync has delayed, and that are not applied yet. */
 uint64_t uplink_sync_waiting_bytes(const struct uplink *u);

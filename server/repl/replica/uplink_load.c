@@ -47,6 +47,7 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
     uplink_set_state(u, UPLINK_LOADING);
     u->load_has_work = u->memory_checked = u->awaits_save = false;
     u->memory_max = 0;
+    u->lacks_snapshot = true;
     if (may_discard_writes(u, id, offset))
         discarded_request(&u->discarded);
     else
@@ -160,7 +161,9 @@ static void finish_full_sync(struct uplink *u) {
     end_loading(u);
     uplink_set_state(u, UPLINK_UP);
     u->by_operator = false;
-    u->goal = u->sync_end = parts->stream->backlog.end + uplink_queued_bytes(u);
+    u->goal = u->offset;
+    u->sync_end = uplink_received_offset(u);
+    u->queue_failed = false;
     u->rejected[0] = 0;
     u->resync_wanted = false;
     u->retry_delay_us = uplink_first_retry_delay_us(u);

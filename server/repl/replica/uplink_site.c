@@ -21,11 +21,6 @@
 #define REPAIR_US       ((int64_t)10 * SECOND_US) /* outlasts the rest of the handshake */
 #define STEADY_US       ((int64_t)60 * SECOND_US) /* a relay that has worked so long resets the pause */
 
-static uint64_t received_offset(const struct uplink *u) {
-    return (u->state == UPLINK_LOADING ? u->sync_buffer.end : u->parts.stream->backlog.end) +
-           uplink_queued_bytes(u);
-}
-
 /* --- leaving a relay --- */
 
 void uplink_relay_failed(struct uplink *u) {
@@ -59,7 +54,7 @@ void uplink_leave_relay(struct uplink *u, const char *reason) {
     u->connection = u->far.primary;
     u->far.primary = NULL;
     uplink_send_ack(u);
-    snprintf(offset, sizeof(offset), "%" PRIu64, received_offset(u));
+    snprintf(offset, sizeof(offset), "%" PRIu64, uplink_received_offset(u));
     uplink_queue_site_option(u->connection, "resume", offset);
     uplink_flush(u->connection);
 }
@@ -67,9 +62,9 @@ void uplink_leave_relay(struct uplink *u, const char *reason) {
 static bool waits_for_relay(const struct uplink *u) {
     if (u->state < UPLINK_LOADING) return true;
     if (io_stream_recv_paused(&u->connection->stream) || u->drop_pending) return false;
-    if (u->state == UPLINK_UP) return received_offset(u) < u->far.known_offset;
+    if (u->state == UPLINK_UP) return uplink_received_offset(u) < u->far.known_offset;
     return u->transfer.form == TRANSFER_FRAMED && !u->transfer.ended &&
-           received_offset(u) < u->far.known_offset;
+           uplink_received_offset(u) < u->far.known_offset;
 }
 
 /* TCP doubles its pauses, so after an outage one connection can resume as much later than another as the
@@ -82,9 +77,9 @@ static void note_outage(struct uplink_far *far, int64_t now_us) {
 }
 
 static bool relay_may_be_recovering(const struct uplink *u, int64_t now_us) {
-    return now_us < u->far.recovering_until_us && u->far.known_offset > u->parts.stream->backlog.end +
-                                                                            uplink_queued_bytes(u) +
-                                                                            SITE_MISSED_BYTES_MAX;
+    return now_us < u->far.recovering_until_us &&
+           (u->state == UPLINK_LOADING ||
+            u->far.known_offset > uplink_received_offset(u) + SITE_MISSED_BYTES_MAX);
 }
 
 /* Marks drive this check, so a relay is not blamed while the whole site is cut off. */
