@@ -108,13 +108,24 @@ bool handover_has_successor(const struct controller *c, const struct watched_gro
     return false;
 }
 
-/* A primary that names no successor may be shutting down, and then any successor is better than none. */
-static bool awaits_indexes(const struct controller *c, const struct watched_group *w,
-                           enum handover_cause cause, const char *target) {
-    if (watch_primary(c, w)->down || (cause == HANDOVER_BY_PRIMARY && target == NULL)) return false;
-    for (unsigned i = 0; i < w->member_count; i++)
-        if (is_ready_successor(c, w, w->members[i], target) && !w->members[i]->builds_indexes) return false;
-    return true;
+/* Why none of the ready successors should take over yet, or NULL. A primary that names no successor may be
+ * shutting down, and then any successor is better than none. */
+static const char *reason_to_wait(const struct controller *c, const struct watched_group *w,
+                                  enum handover_cause cause, const char *target) {
+    const struct watched_member *p = watch_primary(c, w);
+    const char *reason = NULL;
+    if (p->down || (cause == HANDOVER_BY_PRIMARY && target == NULL)) return NULL;
+    for (unsigned i = 0; i < w->member_count; i++) {
+        const struct watched_member *m = w->members[i];
+        if (!is_ready_successor(c, w, m, target)) continue;
+        /* The link of a standby member is also down for a moment when it takes a relay. */
+        bool syncs = p->observed.state == MEMBER_LEADING && m->observed.link_down &&
+                     !watch_record_group(c, w)->members[i].standby;
+        if (!syncs && !m->builds_indexes) return NULL;
+        reason = syncs ? "the successor is not in sync with its primary"
+                       : "the successor is still building its search indexes";
+    }
+    return reason;
 }
 
 /* --- the gate --- */
@@ -122,10 +133,10 @@ static bool awaits_indexes(const struct controller *c, const struct watched_grou
 bool handover_is_admitted(const struct controller *c, const struct watched_group *w,
                           enum handover_cause cause, const char *target, struct buf *why) {
     if (handover_harms_operation(c, w, cause, why)) return false;
-    bool has_successor = handover_has_successor(c, w, target);
-    if (has_successor && !awaits_indexes(c, w, cause, target)) return true;
-    if (has_successor)
-        buf_append_str(why, "the successor is still building its search indexes");
+    const char *reason = reason_to_wait(c, w, cause, target);
+    if (reason == NULL && handover_has_successor(c, w, target)) return true;
+    if (reason)
+        buf_append_str(why, reason);
     else if (is_settling(c, w))
         buf_append_str(why, "the group's latest failover has not ended yet; try again in a second");
     else if (c->record.standby[0])

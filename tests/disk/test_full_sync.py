@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 import redis
-from lib import wait_until
+from lib import GROUP, Deployment, wait_until
 from lib.disk_states import SMALL_DISK, assert_values, container_of, fill_beyond_memory
 from lib.repair import wait_until_caught_up
 
@@ -97,6 +97,9 @@ def test_replica_is_in_sync_only_after_the_writes(sandbox, maxdisk, reconnects):
     assert sync.field("not_ready_reason") != "none" and sync.replica.client().role()[3] == b"sync"
     with pytest.raises(redis.ResponseError, match="MASTERDOWN"):
         sync.replica.run("GET", "writes")
+    sync.replica.run("CONFIG", "SET", "replica-serve-stale-data", "yes")
+    with pytest.raises(redis.ResponseError, match="NOMASTERLINK"):
+        sync.replica.run("PSYNC", "?", -1)
     sync.replica.run("CLIENT", "UNPAUSE")
     wait_until(lambda: sync.field("master_link_status") == "up", "it is in sync")
     assert sync.replica.client().get("writes") == b"%d" % WRITES
@@ -121,10 +124,79 @@ def test_hung_file(sandbox, recovers):
     assert (sync.primary.info("stats")["sync_full"] == 1) == recovers
 
 
-def test_maxdisk_can_only_grow_meanwhile(sandbox):
+def test_applying_the_writes_may_outlast_the_links_timeout(sandbox):
+    sync = Sync(sandbox, "--maxdisk", 0, "--maxmemory", 0)
+    sync.write()
+    sync.wait_for_writes()
+    sync.replica.run("CLIENT", "PAUSE", 600000, "WRITE")
+    sync.hurry()
+    sync.wait_for_log("Finished with success")
+    connection = sync.replica.connect()
+    sync.replica.client().pipeline().client_unpause().config_set("repl-timeout", 5).execute()
+    for _ in range(14):
+        connection.run("DEBUG", "SLEEP", 0.5)
+    sync.replica.run("CONFIG", "SET", "repl-timeout", 60)
+    sync.assert_complete()
+    assert "MASTER timeout" not in sync.replica.log()
+
+
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_maxdisk_can_only_grow_meanwhile(sandbox, is_interrupted):
     sync = Sync(sandbox)
+    if is_interrupted:
+        sync.primary.run("ACL", "SETUSER", "default", "-psync", "-sync")
+        sync.client.client_kill_filter(_type="slave")
+        wait_until(lambda: not sync.field("master_sync_in_progress"), "the attempt has ended")
     with pytest.raises(redis.ResponseError, match="still being loaded"):
         sync.replica.run("CONFIG", "SET", "maxdisk", 0)
     sync.replica.run("CONFIG", "SET", "maxdisk", "200mb")
+    sync.primary.run("ACL", "SETUSER", "default", "+@all")
     sync.hurry()
     sync.assert_complete()
+    sync.replica.run("CONFIG", "SET", "maxdisk", "100mb")
+
+
+def resync_until_the_writes(primary, replica, restarts):
+    """Leaves the replica with a new snapshot, and without the write that followed it."""
+    client = primary.client()
+    client.config_set("rdb-key-save-delay", 1000000)
+    begun, finished = (replica.log().count(text) for text in ("receiving streamed RDB", "Finished with success"))
+    if restarts:
+        replica.kill()
+        replica.start()
+    else:
+        replica.run("VERIFY", "RESYNC")
+    wait_until(lambda: replica.log().count("receiving streamed RDB") > begun, "the sync has begun")
+    replica.run("CLIENT", "PAUSE", 600000, "WRITE")
+    client.set("late", "x" * 10000)
+    wait_until(lambda: replica.info("replication")["replica_full_sync_buffer_size"] > 10000, "the write has arrived")
+    client.config_set("rdb-key-save-delay", 0)
+    wait_until(lambda: replica.log().count("Finished with success") > finished, "the snapshot is loaded")
+
+
+def test_a_replica_counts_for_a_failover_once_it_has_the_snapshot(sandbox):
+    deployment = Deployment(sandbox, tolerant=True, server_options=(*SMALL_DISK, "--maxdisk", "100mb")).start()
+    primary, (syncing, other) = deployment.primary(), deployment.replicas()
+    values = fill_beyond_memory(primary.client(), 10) | {"late": b"x" * 10000}
+    deployment.set_acks(1)
+    resync_until_the_writes(primary, syncing, restarts=True)
+    deployment.set_down_after(1000)
+    primary.kill()
+    wait_until(lambda: deployment.primary() is other, "the other replica is promoted")
+    syncing.run("CLIENT", "UNPAUSE")
+    deployment.wait_for_writes()
+    assert_values(deployment.proxy.client(), values)
+
+
+def test_a_handover_waits_for_the_writes(sandbox):
+    options = (*SMALL_DISK, "--maxdisk", "100mb", "--replica-read-only", "no")  # a writable replica gets no catch-up
+    deployment = Deployment(sandbox, {GROUP: 2}, tolerant=True, server_options=options).start()
+    primary, (replica,) = deployment.primary(), deployment.replicas()
+    fill_beyond_memory(primary.client(), 10)
+    resync_until_the_writes(primary, replica, restarts=False)
+    sentinel = deployment.sentinel()
+    wait_until(lambda: sentinel.sentinel_slaves(GROUP)[0]["master-link-status"] == "err", "the sentinel knows of the sync")
+    with pytest.raises(redis.ResponseError, match="not in sync"):
+        sentinel.execute_command("SENTINEL", "FAILOVER", GROUP)
+    replica.run("CLIENT", "UNPAUSE")
+    assert deployment.hand_over().client().exists("late")
