@@ -130,10 +130,12 @@ static void track_replica_progress(struct guard *g) {
         g->data_complete = false;
         g->caught_up_epoch = GUARD_NO_EPOCH;
     }
-    /* A snapshot has all that this server ever acknowledged, but readers also expect the writes after it. */
+    /* A snapshot has all that this server ever acknowledged, which is what a fence quorum needs. Readers and
+     * other failovers also expect the writes that arrived with the snapshot. */
     bool catches_up = uplink_caught_up(u) && g->caught_up_epoch != (int64_t)u->epoch;
-    g->data_complete |= catches_up;
+    if (catches_up && g->group && record_fence_quorum(g->group)) g->data_complete = true;
     if (catches_up && uplink_shown_state(u) == UPLINK_UP) {
+        g->data_complete = true;
         g->caught_up_epoch = (int64_t)u->epoch;
         g->replaced_us = 0;
         if (guard_state_withholds_replies(g->state)) guard_fail_withheld_replies(g);
