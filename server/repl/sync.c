@@ -442,11 +442,11 @@ static void note_full_resync(struct call *call, int64_t wanted) {
             r->stream.previous_id[0] ? r->stream.previous_id : "0000000000000000000000000000000000000000");
 }
 
-/* A relay's follower may start before the end of the relay's full sync, because its primary names a goal. */
+/* A plain replica of this server would report itself in sync before the end of this server's full sync. */
 static const char *sync_error(const struct repl *r, const struct replica *replica) {
-    bool is_follower = replica && replica_prefers_catch_up(replica);
+    enum uplink_state link = replica && replica->is_tool ? r->uplink.state : uplink_shown_state(&r->uplink);
     if (r->failover.state != FAILOVER_NONE) return "NOMASTERLINK Can't SYNC while failing over";
-    if (repl_is_replica(r) && (is_follower ? r->uplink.state : uplink_shown_state(&r->uplink)) != UPLINK_UP)
+    if (repl_is_replica(r) && link != UPLINK_UP)
         return "NOMASTERLINK Can't SYNC while not connected with my master";
     return NULL;
 }
