@@ -2,7 +2,7 @@
  *
  *      would the handover harm a long operation?       handover_harms_operation
  *      is a successor ready?                           is_ready_successor
- *      are its search indexes built?                   awaits_indexes
+ *      is it in sync, with its search indexes built?   reason_to_wait
  *
  * A forced failover and the failover of a primary that is down do not come here. */
 #include "common/health/operations.h"

@@ -165,6 +165,8 @@ def resync_until_the_writes(primary, replica, restarts):
         replica.kill()
         replica.start()
     else:
+        replica.run("CLIENT", "PAUSE", 600000, "WRITE")
+        client.set("early", "moves the snapshot's offset beyond the replica's")
         replica.run("VERIFY", "RESYNC")
     wait_until(lambda: replica.log().count("receiving streamed RDB") > begun, "the sync has begun")
     replica.run("CLIENT", "PAUSE", 600000, "WRITE")
@@ -194,8 +196,8 @@ def test_a_handover_waits_for_the_writes(sandbox):
     primary, (replica,) = deployment.primary(), deployment.replicas()
     fill_beyond_memory(primary.client(), 10)
     resync_until_the_writes(primary, replica, restarts=False)
-    sentinel = deployment.sentinel()
-    wait_until(lambda: sentinel.sentinel_slaves(GROUP)[0]["master-link-status"] == "err", "the sentinel knows of the sync")
+    sentinel, offset = deployment.sentinel(), replica.info("replication")["slave_repl_offset"]
+    wait_until(lambda: sentinel.sentinel_slaves(GROUP)[0]["slave-repl-offset"] >= offset, "the sentinel knows of the sync")
     with pytest.raises(redis.ResponseError, match="not in sync"):
         sentinel.execute_command("SENTINEL", "FAILOVER", GROUP)
     replica.run("CLIENT", "UNPAUSE")
