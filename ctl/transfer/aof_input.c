@@ -7,6 +7,8 @@
 #include "ctl/transfer/aof_input.h"
 #include "common/base/printable.h"
 #include "common/io/io_file.h"
+#include "common/metrics/disk_capacity.h"
+#include "common/service/limits.h"
 #include "server/persist/aof/aof_manifest.h"
 #include <dirent.h>
 #include <errno.h>
@@ -24,6 +26,7 @@
 
 #define PIECE_BYTES      ((size_t)16 << 20)
 #define OPEN_FOLDERS_MAX 4
+#define MACHINE_SHARE    4
 
 struct conversion {
     struct ctl *ctl;
@@ -178,7 +181,22 @@ static bool copy_original(struct conversion *x) {
 
 /* --- the server --- */
 
+static unsigned long long target_total(const struct conversion *x, const char *field) {
+    uint64_t total = 0;
+    for (unsigned i = 0; i < x->target->count; i++)
+        total += shard_number(&x->target->all[i], field);
+    return total;
+}
+
+/* If the target keeps values on disk, this server does too. The target may share its machine. */
 static bool start_server(struct conversion *x) {
+    char maxdisk[24], maxmemory[24];
+    unsigned long long disk = target_total(x, "maxdisk"), memory = target_total(x, "maxmemory"),
+                       share = limits_memory_bytes(x->ctl->link.io) / MACHINE_SHARE;
+    if (memory == 0 || memory > share) memory = share;
+    snprintf(maxdisk, sizeof(maxdisk), "%llu",
+             disk ? disk + SEGMENTS_MIN * (uint64_t)SERVER_SEGMENT_BYTES : 0);
+    snprintf(maxmemory, sizeof(maxmemory), "%llu", disk ? memory : 0);
     char own[PATH_MAX] = "";
     struct buf program = {0};
     const char *slash = readlink("/proc/self/exe", own, sizeof(own) - 1) > 0 ? strrchr(own, '/') : NULL;
@@ -190,7 +208,8 @@ static bool start_server(struct conversion *x) {
         prctl(PR_SET_PDEATHSIG, SIGKILL);
         if (chdir(folder) == 0 && dup2(log, STDOUT_FILENO) >= 0 && dup2(log, STDERR_FILENO) >= 0)
             execl(path, path, "--port", "0", "--unixsocket", "./socket", "--appendonly", "yes", "--save", "",
-                  "--databases", "1024", "--loglevel", "warning", "--maxclients", "16", NULL);
+                  "--databases", "1024", "--loglevel", "warning", "--maxclients", "16", "--maxdisk", maxdisk,
+                  "--maxmemory", maxmemory, NULL);
         _exit(1);
     }
     if (pid < 0)
@@ -202,16 +221,21 @@ static bool start_server(struct conversion *x) {
     return pid > 0;
 }
 
-static void on_saved(void *link, struct slice reply) {
+static void on_reply(void *link, struct slice reply) {
     struct ctl_link *l = link;
     buf_clear(&l->reply);
     if (reply.ptr) buf_append_slice(&l->reply, reply);
     l->answered = true;
 }
 
+/* A load would wait without end for room on the disk or in the machine's memory. */
+static bool load_is_halted(struct slice info) {
+    return info_text_is(info, "disk_status", "failing") || info_text_int(info, "disk_halts_loading");
+}
+
 /* Returns false if the server ends or refuses. Loading and saving take as long as the data needs. */
 static bool await_snapshot(struct conversion *x, struct ctl_link *l, const struct io_addr *socket) {
-    enum { STARTING, LOADING, SAVING } state = STARTING;
+    enum { STARTING, LOADING, SAVING, CHECKING } state = STARTING;
     CTL_WAIT(w, l, CTL_WAIT_FOREVER) {
         int pid;
         shards_keep_alive(x->target);
@@ -226,10 +250,15 @@ static bool await_snapshot(struct conversion *x, struct ctl_link *l, const struc
             break;
         } else if (state == LOADING && l->up) {
             l->answered = false;
-            resp_client_send(&l->conn, on_saved, l, "SAVE", NULL);
+            resp_client_send(&l->conn, on_reply, l, "SAVE", NULL);
             state = SAVING;
         } else if (state == SAVING && l->answered) {
             if (!ctl_is_error(&l->reply, ERROR_LOADING)) return l->reply.len && ctl_is_ok(l, &l->reply);
+            l->answered = false;
+            resp_client_send(&l->conn, on_reply, l, "INFO", "memory", NULL);
+            state = CHECKING;
+        } else if (state == CHECKING && l->answered) {
+            if (load_is_halted(buf_slice(&l->reply))) break;
             state = LOADING;
         }
     }

@@ -1,7 +1,10 @@
 """With a disk, ten times the memory gets in and out of a server on every path. What cannot fit is refused before it moves."""
+import subprocess
+import sys
+
 import pytest
 
-from lib import Deployment, imports, wait_until
+from lib import TIMEOUT_S, Deployment, imports, wait_until
 from lib.bulk import MB, Bulk, exchange, peak_resident_bytes
 from lib.datasets import fetch_rdb, run_tool
 from lib.moves import plan_status, start_move, wait_for_copy, wait_for_plan
@@ -16,6 +19,7 @@ ONE_COPY = ("--maxdisk", "240mb")
 AOF = ("--appendonly", "yes", "--appendfsync", "no", "--auto-aof-rewrite-percentage", 0)
 DISK_BUFFERS, PROGRAM = 32 * MB, 24 * MB
 SNAPSHOT_BUFFERS = 48 * MB  # with the former values of the keys that change meanwhile
+PRINT_PEAK = "import os, sys; _, status, use = os.wait4(os.posix_spawn(sys.argv[1], sys.argv[1:], os.environ), 0); print(use.ru_maxrss); assert status == 0"
 
 
 def start(sandbox, *options):
@@ -202,6 +206,15 @@ def import_file(sandbox, data):
     return target, [source, target]
 
 
+def import_append_only_file(sandbox, data):
+    source, target = filled(sandbox, data, *AOF), start(sandbox)
+    source.stop()
+    words = sandbox.program("torc-ctl"), "--yes", "--server", target.address, "import", source.folder / "appendonlydir"
+    peak_kb = subprocess.check_output([sys.executable, "-c", PRINT_PEAK, *words], timeout=10 * TIMEOUT_S).split()[-1]
+    assert int(peak_kb) * 1024 <= MEMORY + DISK_BUFFERS + PROGRAM + SNAPSHOT_BUFFERS
+    return target, [target]
+
+
 def live_import(sandbox, data):
     source, target = filled(sandbox, data), start(sandbox)
     process = imports.start_import(sandbox, "--server", target.address, source.address, "--quiet-for", 1)
@@ -211,7 +224,8 @@ def live_import(sandbox, data):
 
 
 PATHS = [burst, snapshot, reload, append_only_file, rewritten_file, rewritten_as_commands, full_sync, sync_beside_old_data,
-         sync_with_room_for_one_copy, slot_move, added_shard, pin, restore, restore_with_options, restore_part, import_file, live_import]
+         sync_with_room_for_one_copy, slot_move, added_shard, pin, restore, restore_with_options, restore_part, import_file,
+         import_append_only_file, live_import]
 
 
 @pytest.mark.parametrize("path, compressed", [pytest.param(path, False, id=path.__name__) for path in PATHS] +
