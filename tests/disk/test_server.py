@@ -327,6 +327,7 @@ def test_failing_disk_refuses_writes_and_loses_nothing(sandbox):
     resource.prlimit(server.pid, resource.RLIMIT_FSIZE, (10 * MB, resource.RLIM_INFINITY))
     written = fill_until_refused(client)
     assert field(client, "disk_status") == "failing"
+    wait_until(lambda: not succeeds(client.append, "more", "x" * 10000) and "cannot write" in str(field(client, "not_ready_reason")), "it is not ready")
     assert_values(client, range(written))
     assert field(client, "used_memory") - field(client, "mem_not_counted_for_evict") < 10 * MB
     resource.prlimit(server.pid, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))

@@ -5,6 +5,7 @@
 #include "common/service/info_metrics.h"
 #include "server/cluster/cluster.h"
 #include "server/guard/guard.h"
+#include "server/keyspace/background/evict.h"
 #include "server/observe/info/system.h"
 #include "server/observe/process/process_options.h"
 #include "server/observe/trace/slowlog.h"
@@ -56,7 +57,7 @@ static const char *why_not_ready(struct monitoring *m) {
     if (exec_has_yielded(sys->exec)) return "A script is busy.";
     if (exec_all_paused_ms(sys->exec) > SHORT_PAUSE_MS) return "CLIENT PAUSE holds all commands.";
     if (exec_hook_is_active(sys->exec, HOOK_SNAPSHOT_FAILING) ||
-        exec_hook_is_active(sys->exec, HOOK_AOF_FAILING))
+        exec_hook_is_active(sys->exec, HOOK_AOF_FAILING) || evict_awaits_failed_disk(sys->persist->keyspace))
         return "It refuses writes, because it cannot write to its disk.";
     if (cluster_enabled(sys->cluster) && !cluster_is_up(sys->cluster))
         return "It has no map of the slots, or some slots have no owner.";
