@@ -1,8 +1,7 @@
 /* Reads the acknowledgements of replicas and the positions of the journal (see safety.h). */
 #include "server/guard/safety.h"
 
-#define SILENCE_US     1000000 /* SAFE_AS_PROMISED: since a request for an acknowledgement */
-#define UNLINKED_US    2000000 /* other levels: since the last one; replicas send one every second */
+#define UNLINKED_US    2000000 /* since the last acknowledgement; replicas send one every second */
 #define QUORUM_LAG_MAX ((uint64_t)256 << 10) /* what a replica applies in a few milliseconds */
 
 static struct journal *journal_of(const struct guard *g) {
@@ -43,9 +42,9 @@ static bool has_promotable_member(const struct record_group *group) {
 /* An idle replica acknowledges only once a second, so a linked one must have left a request unanswered. */
 static bool replicas_are_silent(const struct guard *g) {
     const struct replicas *r = &g->parts.repl->replicas;
-    if (io_now_us(g->parts.io) - r->counted_ack_us < SILENCE_US) return false;
+    if (io_now_us(g->parts.io) - r->counted_ack_us < REPLICA_SILENCE_US) return false;
     LIST_EACH(const struct replica, replica, &r->all, link) {
-        bool overdue = replica->asked && io_elapsed_us(g->parts.io) - replica->asked_us >= SILENCE_US;
+        bool overdue = replica->asked && io_elapsed_us(g->parts.io) - replica->asked_us >= REPLICA_SILENCE_US;
         if (replica_counts_in_quorum(r, replica) && !overdue) return false;
     }
     return true;

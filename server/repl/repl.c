@@ -616,7 +616,10 @@ static void apply_stream(void *self, struct loop *loop) {
 }
 
 static void propagate(void *self, struct loop *loop) {
-    repl_propagate(self);
+    struct repl *r = self;
+    /* A later ACK would look like recent progress, for which the primary's transactions wait. */
+    if (unlikely(*loop->saving || r->parts.keyspace->paused)) uplink_ack_progress(&r->uplink);
+    repl_propagate(r);
 }
 
 static void session_gone(void *self, struct session *s) {

@@ -98,6 +98,16 @@ void replicas_add(struct replicas *r, struct replica *replica, enum replica_stat
     r->changed(r->owner);
 }
 
+/* A replica also sends ACKs while it applies nothing, as during its last snapshot, and while it works off the
+ * writes that it has missed. Either can take minutes. */
+static bool keeps_up(const struct replicas *r, struct replica *replica, uint64_t offset) {
+    bool has_all = offset >= r->parts.stream->applied;
+    bool is_prompt = replica->asked && offset >= replica->asked &&
+                     io_elapsed_us(r->parts.io) - replica->asked_us < REPLICA_SILENCE_US;
+    replica->was_current |= has_all || is_prompt;
+    return replica->was_current && (has_all || offset > replica->acked);
+}
+
 void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, bool has_durable,
                   uint64_t durable) {
     replica->acked_us = io_now_us(r->parts.io);
@@ -107,7 +117,8 @@ void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, 
         log_notice(r->parts.log, "Synchronization with replica %s succeeded", replica_name(r, replica, name));
     }
     if (replica->far) replica->far->has_acked = true;
-    if (replica_counts_in_quorum(r, replica)) r->counted_ack_us = replica->acked_us;
+    if (keeps_up(r, replica, offset) && replica_counts_in_quorum(r, replica))
+        r->counted_ack_us = replica->acked_us;
     if (offset > r->parts.stream->applied)
         offset = r->parts.stream->applied; /* do not trust an ACK beyond the stream */
     if (offset > replica->acked) replica->acked = offset;

@@ -7,6 +7,8 @@
 #include "server/repl/core/repl_stream.h"
 #include "server/repl/primary/site_link.h"
 
+#define REPLICA_SILENCE_US 1000000 /* after which the answer to a GETACK is overdue */
+
 enum replica_state {
     REPLICA_HANDSHAKE, /* it has sent REPLCONF, but not yet PSYNC */
     REPLICA_DEFERRED,  /* it is far and lacks much, which a member at its site may give it */
@@ -41,6 +43,7 @@ struct replica {
     uint64_t logged_move;         /* the id in its last move log, by its own report */
     uint64_t asked;               /* offset of the oldest GETACK that it has not answered; 0: none */
     int64_t asked_us, renewed_us; /* when that GETACK was sent, and when the last answered one was */
+    bool was_current;             /* it has once had all writes, or has answered a GETACK promptly */
     char *announced_host;         /* owned; NULL: the connection's address is used */
     bool capa_eof, used_psync, capa_psync2, capa_frames; /* used_psync: it sent PSYNC, not SYNC */
     bool sent_version;                                   /* Valkey 8 and later do; Redis does not */
@@ -104,7 +107,7 @@ struct replicas {
     unsigned count;         /* replicas past REPLICA_HANDSHAKE */
     unsigned far_count;     /* those of them at other sites */
     int64_t alone_since_us; /* when the last replica disconnected */
-    int64_t counted_ack_us; /* time of the last ACK that counts towards the quorum, or of the promotion */
+    int64_t counted_ack_us; /* time of the last progress in the quorum, or of the promotion */
     uint64_t getack_offset; /* offset after the latest GETACK */
     uint64_t bytes_out;
     bool silent; /* no GETACK is appended: the stream of a fenced primary is frozen */

@@ -237,6 +237,10 @@ void uplink_send_ack(struct uplink *u) {
     send_ack(u, uplink_to_primary(u), NULL, SLICE(""));
 }
 
+void uplink_ack_progress(struct uplink *u) {
+    if (u->state == UPLINK_UP && u->far.acked != u->parts.stream->applied) uplink_send_ack(u);
+}
+
 bool uplink_report_uses(struct uplink *u, struct slice records) {
     if (u->state != UPLINK_UP || uplink_to_primary(u)->out.len > CONGESTED_BYTES) return false;
     send_ack(u, uplink_to_primary(u), "USED", records);

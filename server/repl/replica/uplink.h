@@ -140,6 +140,8 @@ void uplink_suspend(struct uplink *u);
 void uplink_retry_now(struct uplink *u);
 /* Tells the primary at once which version of the record is stored here. A slot move waits for that. */
 void uplink_record_stored(struct uplink *u);
+/* Sends an ACK if the link is up, and has applied more since the last one. */
+void uplink_ack_progress(struct uplink *u);
 /* Sends an ACK with the records of a use log. False: the link is down or congested, and nothing was sent. */
 bool uplink_report_uses(struct uplink *u, struct slice records);
 /* Sends an ACK with a message of repair.h, unless the link is congested. It must be up. */

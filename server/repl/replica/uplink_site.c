@@ -139,7 +139,7 @@ void uplink_pass_mark(struct uplink *u) {
     if (u->state != UPLINK_UP || u->parts.stream->applied < far->mark_offset) return;
     if (far->mark_ms) far->complete_until_ms = far->mark_ms;
     far->has_mark = false;
-    if (far->acked != u->parts.stream->applied) uplink_send_ack(u);
+    uplink_ack_progress(u);
 }
 
 /* Before the reply to PSYNC, the sender is not known to be the primary of this server's epoch. */
