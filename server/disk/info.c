@@ -52,7 +52,7 @@ static const char *status_of(const struct disk_owner *o) {
     const struct segments *f = &o->disk->file;
     if (o->parts.keyspace->disk == NULL) return "off";
     if (segments_failure(f)) return "failing";
-    return f->end > f->limit ? "shrinking" : o->is_full ? "full" : "ok";
+    return f->end > f->limit ? "shrinking" : o->disk->is_full ? "full" : "ok";
 }
 
 static void write_section(struct buf *out, void *module) {

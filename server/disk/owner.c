@@ -123,7 +123,7 @@ static enum spill_result spill_some(struct disk_owner *o, struct budget *budget)
  * many. */
 static bool awaits_walk(struct disk_owner *o) {
     struct keyspace *ks = o->parts.keyspace;
-    if (!o->is_full) return false;
+    if (!o->disk->is_full) return false;
     if (walk_kept_disk_bytes(ks->walk) > segments_occupied(&o->disk->file) / FLUSHED_SHARE) {
         walk_abort(ks, "the values of flushed keys fill maxdisk");
         o->awaits_flushed = true;
@@ -146,8 +146,8 @@ static enum disk_room room_after(struct disk_owner *o, enum spill_result result)
         cleaner_wake(d);
     }
     if (result != SPILL_LATER)
-        o->is_full = result == SPILL_FULL || (result == SPILL_NO_INDEX && !cleaner_is_at_work(d));
-    if (awaits_walk(o)) o->is_full = false;
+        o->disk->is_full = result == SPILL_FULL || (result == SPILL_NO_INDEX && !cleaner_is_at_work(d));
+    if (awaits_walk(o)) o->disk->is_full = false;
     if (segments_failure(&d->file) && result != SPILL_FULL && result != SPILL_NOTHING) return DISK_FAILS;
     if (result == SPILL_NOTHING || evict_lasting_bytes(ks) < o->unspilled_bytes)
         o->unspilled_bytes = evict_lasting_bytes(ks);
@@ -155,7 +155,7 @@ static enum disk_room room_after(struct disk_owner *o, enum spill_result result)
     bool lacks_values =
         result == SPILL_NOTHING &&
         (d->file.limit == 0 || evict_lasting_bytes(ks) > ks->disk_limit - disk_margin_of(ks->disk_limit));
-    return o->is_full || lacks_values ? DISK_HAS_NO_ROOM : DISK_MAKES_ROOM;
+    return o->disk->is_full || lacks_values ? DISK_HAS_NO_ROOM : DISK_MAKES_ROOM;
 }
 
 /* A load and a replica leave out no key, so they outgrow the limit. Before the kernel would kill the server,
@@ -168,27 +168,27 @@ static enum disk_room guard_machine(struct disk_owner *o, enum disk_room room) {
                     (ks->unlimited || *o->parts.loading) && !(ks->shadow && keyspace_count(ks)) &&
                     used - ks->disk_limit / SLACK_SHARE > ks->disk_limit;
     const char *cause =
-        o->is_full ? "maxdisk is reached" : "Keys and values that cannot go to disk fill maxmemory";
+        o->disk->is_full ? "maxdisk is reached" : "Keys and values that cannot go to disk fill maxmemory";
     o->halts_loading =
         outgrows && ks->machine_bytes && used > (int64_t)limits_largest_maxmemory(ks->machine_bytes);
     if (outgrows && !o->has_outgrown)
         log_warning(o->parts.log,
                     "%s. A load or a replica leaves out no key, so memory grows beyond maxmemory. Raise %s",
-                    cause, o->is_full ? "maxdisk" : "maxmemory");
+                    cause, o->disk->is_full ? "maxdisk" : "maxmemory");
     o->has_outgrown = outgrows || (o->has_outgrown && used > ks->disk_limit);
     if (o->halts_loading && !had_halted)
         log_warning(o->parts.log,
                     "%s, and the data nears the %llu MB of the machine or container. The load or the "
                     "primary's stream waits until you %s",
                     cause, (unsigned long long)(ks->machine_bytes >> 20),
-                    o->is_full ? "raise maxdisk, or give the server more memory"
-                               : "give the server more memory");
+                    o->disk->is_full ? "raise maxdisk, or give the server more memory"
+                                     : "give the server more memory");
     return o->halts_loading ? DISK_FAILS : room;
 }
 
 /* By the eviction of cold keys. */
 static bool has_regained_room(const struct disk_owner *o) {
-    return o->is_full && o->parts.keyspace->disk_room == DISK_MAKES_ROOM;
+    return o->disk->is_full && o->parts.keyspace->disk_room == DISK_MAKES_ROOM;
 }
 
 static void write_open_segment(struct disk *d) {
@@ -206,7 +206,7 @@ static void work(void *self, struct loop *loop) {
     if (!is_open(o)) return;
     if (ks->disk_limit != disk_memory_limit(o)) disk_follow_limit(o);
     o->used_limit = d->file.limit;
-    if (has_regained_room(o)) o->is_full = false;
+    if (has_regained_room(o)) o->disk->is_full = false;
     disk_reserve_working_memory(o);
     bool writers_wait = evict_awaits_disk(ks);
     int64_t slice_us = writers_wait ? URGENT_SLICE_US : SLICE_US;

@@ -39,8 +39,7 @@ struct disk_owner {
     char *folder; /* owned: the disk-dir of that file */
     uint32_t used_limit; /* the file's limit in the latest turn; a failed CONFIG SET returns to it */
     bool has_work, has_requests;
-    bool lacks_index; /* the cleaner was woken for that, and nothing has been spilled since */
-    bool is_full;
+    bool lacks_index;    /* the cleaner was woken for that, and nothing has been spilled since */
     bool awaits_flushed; /* a walk was ended for the space of flushed keys, which are not freed yet */
     bool has_warned;     /* that memory is full, in this failure of the disk */
     bool has_outgrown; /* a load or a primary's stream has taken memory beyond the limit, which is logged once

@@ -23,6 +23,7 @@ struct disk_sweep {
 struct disk {
     struct keyspace *keyspace;
     struct segments file;
+    bool is_full;      /* values could leave, but the file has no room for them */
     bool spills_all;   /* for tests: each value leaves as soon as it may */
     bool spills_named; /* for tests: also in a pipeline, just before each request that names it */
 

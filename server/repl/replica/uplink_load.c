@@ -251,13 +251,18 @@ static bool machine_has_room(struct uplink *u, uint64_t incoming) {
     return (ks->disk ? MIN(here + incoming, (uint64_t)ks->disk_limit) : here + incoming) <= u->memory_max;
 }
 
+/* Two copies of what cannot go to disk may exceed maxmemory, as all data does without a disk. */
+static bool disk_overflows(const struct keyspace *ks) {
+    return disk_is_exhausted(ks) && ks->disk->is_full;
+}
+
 /* Within a site, less than half of the primary's data arrives. Between sites it may be more, and values may
  * be unable to go to a disk, so there the memory is watched. */
 static bool difference_fits(struct uplink *u) {
     const struct keyspace *ks = u->parts.keyspace;
     if (u->memory_checked) return true;
     u->memory_checked = !u->far.is_far && ks->disk == NULL;
-    return !disk_is_exhausted(ks) && machine_has_room(u, rdb_receiver_used_mem(u->transfer.receiver) / 2);
+    return !disk_overflows(ks) && machine_has_room(u, rdb_receiver_used_mem(u->transfer.receiver) / 2);
 }
 
 /* Half merged data must not outlast the link, so a change of role waits for the rest of the merge. */
@@ -291,7 +296,7 @@ static void check_memory(struct uplink *u) {
     uint64_t incoming = rdb_receiver_used_mem(u->transfer.receiver),
              here = (uint64_t)parts->keyspace->account->used;
     if (u->memory_checked || rdb_receiver_keys(u->transfer.receiver) == 0) return;
-    bool is_exhausted = disk_is_exhausted(parts->keyspace);
+    bool is_exhausted = disk_overflows(parts->keyspace);
     bool fits = !is_exhausted && machine_has_room(u, incoming);
     u->memory_checked = parts->keyspace->disk == NULL;
     if (keyspace_count(parts->keyspace) == 0 || (fits && parts->conf->load_mode != REPL_LOAD_FLUSH)) return;
