@@ -179,6 +179,7 @@ static const struct failover_member *best_candidate(const struct failover *f, bo
         struct member_position data;
         if (!takes_part(f, m) || !position_of(m, &data) || data.completeness == DATA_NONE) continue;
         if (data.epoch > f->promotion.epoch) continue; /* written in a group that it was in before */
+        if (data.history == HISTORY_DROPPED) continue;
         bool wiped = m->wiped && data.completeness != DATA_COMPLETE; /* its heartbeat may be the older news */
         if (wiped && f->fence_quorum && f->kind != FAILOVER_FORCED) continue;
         if (complete_only && data.completeness != DATA_COMPLETE) continue;
@@ -432,7 +433,8 @@ static int64_t step_detach(struct failover *f, int64_t now_us) {
     bool proven = f->fence_quorum && quorum && !forced && !f->awaits_all;
     const struct failover_member *chosen = best_candidate(f, proven, &data);
     enum failover_hold hold = chosen ? hold_reason(f, &data, f->fence_quorum && quorum) : HOLD_NONE;
-    f->hold = forced ? HOLD_NONE : hold;
+    if (hold_awaits_dropped(f, chosen && !is_empty(f, &data) ? &data : NULL, quorum)) hold = HOLD_DROPPED;
+    f->hold = forced && chosen ? HOLD_NONE : hold;
     if (chosen == NULL || !((quorum && !f->awaits_all) || forced || all_are_back(f))) {
         f->phase_us = now_us; /* after an outage members return together; time the wait from the first */
         return INT64_MAX;

@@ -52,6 +52,15 @@ enum failover_hold hold_reason(const struct failover *f, const struct member_pos
     return rule_may_be_outlived(data) && !all_are_back(f) ? HOLD_OUTLIVED : HOLD_NONE;
 }
 
+bool hold_awaits_dropped(const struct failover *f, const struct member_position *data, bool has_quorum) {
+    for (const struct failover_member *m = f->members; m < f->members + f->member_count; m++) {
+        if (m->standby || !is_back(m) || m->data.history != HISTORY_DROPPED) continue;
+        if (data == NULL) return true;
+        if (!has_quorum && (m->data.offset > data->offset || data->epoch < f->promotion.epoch)) return true;
+    }
+    return false;
+}
+
 bool hold_may_lack_writes(const struct failover *f, const struct member_position *data) {
     bool has_restarted = data->completeness == DATA_UNCERTAIN || data->history != HISTORY_NONE;
     return has_restarted && f->fence_quorum == 0 && !f->awaits_all && !f->stopped_at.offset &&

@@ -42,6 +42,18 @@ static void report_lost_files(const struct record_group *g, const char *awaited,
                  out->has_file ? " with 'torc-ctl up'" : "", g->name);
 }
 
+static void report_dropped(const struct health *h, const struct record_group *g, struct findings *out) {
+    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
+        const struct server *s = monitored_find(h->monitored, m->id);
+        if (m == record_primary(g) || s == NULL || !server_is_up(s) || !is_missing(h, m)) continue;
+        findings_add(out, FINDING_NOT_SERVING, g->name,
+                     "%s has lost its primary during a full sync, for which %s:%u had dropped its data.",
+                     g->name, m->host, m->port);
+        findings_fix(out, "Start the servers that are down. If the group still waits, restart that replica, "
+                          "so that it loads its files.");
+    }
+}
+
 bool health_report_hold(const struct health *h, const struct record_group *g, struct findings *out) {
     enum failover_hold hold = controller_hold(h->controller, g->name);
     if (hold == HOLD_NONE) return false;
@@ -50,6 +62,8 @@ bool health_report_hold(const struct health *h, const struct record_group *g, st
     list_awaited(h, g, &awaited);
     if (hold == HOLD_FILES_LOST)
         report_lost_files(g, buf_cstr(&awaited), out);
+    else if (hold == HOLD_DROPPED)
+        report_dropped(h, g, out);
     else if (awaited.len)
         report_outlived(g, buf_cstr(&awaited), out);
     buf_deinit(&awaited);

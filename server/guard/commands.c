@@ -243,9 +243,9 @@ static void cmd_guard_refuse(struct call *call) {
 }
 
 /* How complete the data is, for GUARD DETACH. 0: there is no consistent data set. 1: it has every write
- * that it ever acknowledged. 2: it is consistent, but may be older than that. */
+ * that it ever acknowledged. 2: it is consistent, but may be older than that, or has been dropped. */
 static int completeness(const struct guard *g) {
-    if (g->parts.repl->uplink.old_data_dropped || g->parts.persist->loading) return 0;
+    if (g->parts.persist->loading) return g->parts.persist->data_dropped ? 2 : 0;
     return g->data_complete && g->group ? 1 : 2; /* without a record it may have lost its disk */
 }
 
@@ -275,7 +275,8 @@ static void cmd_guard_detach(struct call *call) {
     resp_int(call->reply, completeness(g));
     resp_bulk_cstr(call->reply, g->parts.run_id);
     resp_int(call->reply, (int64_t)(stream->applied - repl_stream_writes_end(stream)));
-    resp_int(call->reply, guard_history(g));
+    resp_int(call->reply,
+             uplink_has_data_only_in_files(&g->parts.repl->uplink) ? HISTORY_DROPPED : guard_history(g));
 }
 
 /* --- heartbeat connections --- */

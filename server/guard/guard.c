@@ -126,7 +126,7 @@ static void store_local_changes(struct guard *g) {
 /* Notes what the replication link did to the data: it was dropped for a full sync, or it has caught up. */
 static void track_replica_progress(struct guard *g) {
     const struct uplink *u = &g->parts.repl->uplink;
-    if (u->old_data_dropped) {
+    if (g->parts.persist->data_dropped) {
         g->data_complete = false;
         g->caught_up_epoch = GUARD_NO_EPOCH;
     }

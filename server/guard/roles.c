@@ -145,6 +145,7 @@ static void become_unmanaged(struct guard *g, const struct record_group *was) {
 }
 
 static bool may_lead(const struct guard *g) {
+    if (uplink_has_data_only_in_files(&g->parts.repl->uplink)) return false; /* older sentinels choose it */
     bool same_epoch = is_or_was_primary(g) && g->epoch == g->group->epoch;
     return same_epoch || record_may_lead(g->group, g->parts.run_id, guard_state_is_managed(g->state));
 }

@@ -14,13 +14,6 @@ bool guard_persists(const struct guard *g) {
     return g->parts.aof->conf.appendonly || g->parts.persist->conf.save.count > 0;
 }
 
-/* Whether a start would find a file to load. */
-static bool has_files(const struct guard *g) {
-    const struct persist *p = g->parts.persist;
-    if (g->parts.aof->conf.appendonly) return g->parts.aof->published;
-    return p->conf.save.count > 0 && p->known.number != 0;
-}
-
 static bool is_current(const struct guard *g) {
     return guard_is_primary(g) || g->state == GUARD_FOLLOWING;
 }
@@ -61,8 +54,8 @@ bool guard_update_history(struct guard *g) {
     const struct persist *p = g->parts.persist;
     if (g->server_stopping) return false;
     if (guard_persists(g)) g->last_regular_snapshot = p->begun;
-    bool changed = has_files(g) != next->has_files || current_files(g) != next->files;
-    next->has_files = has_files(g);
+    bool changed = aof_or_snapshot_exists(g->parts.aof) != next->has_files || current_files(g) != next->files;
+    next->has_files = aof_or_snapshot_exists(g->parts.aof);
     next->files = current_files(g);
     if (!is_current(g)) return changed;
     if (!next->stopped && !next->saved_offset && memcmp(next->origin, p->origin.id, ORIGIN_ID_CHARS) == 0)
@@ -89,7 +82,7 @@ bool guard_has_lost_files(const struct guard *g) {
 /* The offset that the files will have when the server has ended, or 0 if it ends without saving. */
 static uint64_t final_offset(const struct guard *g) {
     const struct aof *aof = g->parts.aof;
-    if (!guard_persists(g) || g->parts.repl->uplink.old_data_dropped) return 0;
+    if (!guard_persists(g) || g->parts.persist->data_dropped) return 0;
     if (!aof->conf.appendonly) return g->parts.persist->final_offset;
     return aof_shutdown_obstacle(aof) ? 0 : g->parts.repl->stream.applied;
 }

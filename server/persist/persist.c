@@ -358,7 +358,7 @@ static void begin_task(struct persist *p) {
 static bool can_begin(const struct persist *p) {
     if (p->not_before_us > io_now_us(p->io) && p->wanted != PERSIST_SHUTDOWN) return false;
     return p->snapshot == NULL && p->load == NULL && p->keyspace->walk == NULL && !p->held &&
-           !p->keyspace->unit.in_exec;
+           !p->keyspace->unit.in_exec && !p->data_dropped;
 }
 
 bool persist_is_idle(const struct persist *p) {
@@ -474,6 +474,8 @@ static bool is_loading(void *owner) {
 
 static struct exec_verdict check_loading(void *owner, struct call *call) {
     if (call->command_flags & COMMAND_LOADING) return EXEC_PASS;
+    bool names_primary = call->spec->id == CMD_REPLICAOF || call->spec->id == CMD_SLAVEOF;
+    if (names_primary && ((const struct persist *)owner)->data_dropped) return EXEC_PASS;
     return exec_refusal("LOADING Redis is loading the dataset in memory");
 }
 

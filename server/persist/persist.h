@@ -117,6 +117,7 @@ struct persist {
     bool too_slow;         /* the snapshot under way ends because the disk does not keep up: no error */
     int64_t not_before_us; /* what was put off for that */
     bool loading;          /* while it is true most commands are refused */
+    bool data_dropped;     /* for a full sync; implies `loading`, and no file is replaced meanwhile */
     bool failed;           /* the file at the start could not be loaded: the server must not run */
     /* Told when the snapshot of a SHUTDOWN is done, and when the file at the start is loaded. */
     bool (*shutdown_done)(void *owner, const char *error); /* returns whether the data is safe */

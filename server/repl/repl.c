@@ -190,8 +190,13 @@ static void cmd_replicaof(struct call *call) {
         resp_error(call->reply, "ERR REPLICAOF not allowed while failing over.");
         return;
     }
+    bool promotes = slice_is(*host, "no") && slice_is(call->argv[2], "one");
+    if (promotes && uplink_has_data_only_in_files(&r->uplink)) {
+        resp_error(call->reply, "LOADING " UPLINK_DROPPED_ADVICE);
+        return;
+    }
     r->parts.describe(call->session, &client);
-    if (slice_is(*host, "no") && slice_is(call->argv[2], "one")) {
+    if (promotes) {
         if (repl_is_replica(r)) {
             repl_set_primary(r, NULL, 0, true);
             log_notice(r->parts.log, "MASTER MODE enabled (user request from '%s')", buf_cstr(&client));
@@ -313,6 +318,10 @@ static bool durable(void *owner, uint64_t *offset) {
     }
     *offset = r->durable_offset;
     return true;
+}
+
+static bool has_files(void *owner) {
+    return aof_or_snapshot_exists(((const struct repl *)owner)->parts.aof);
 }
 
 static void tell_point(void *owner, struct stream_point *point) {
@@ -502,6 +511,7 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                                    .port = parts->port,
                                                    .port_owner = parts->net,
                                                    .replaced = replaced,
+                                                   .has_files = has_files,
                                                    .durable = durable,
                                                    .owner = r});
     use_reports_init(&r->use_reports, &r->uplink);

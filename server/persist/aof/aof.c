@@ -672,9 +672,16 @@ static bool has_grown(const struct aof *a) {
     return (size - base) / (base / 100 + 1) >= percentage && size > base;
 }
 
+bool aof_or_snapshot_exists(const struct aof *a) {
+    const struct persist *p = a->parts.persist;
+    if (a->conf.appendonly) return a->published;
+    return p->conf.save.count > 0 && p->known.number != 0;
+}
+
 /* A stream that has not begun leaves the files their own position: they may be another server's. */
 void aof_note_point(struct aof *a) {
     struct stream_point now = {0};
+    if (a->parts.persist->data_dropped) return;
     tell_point(a, &now);
     if (now.id[0] && now.offset == 0 && a->parts.keyspace->follows && a->parts.persist->loaded.id[0] == 0)
         return;
@@ -722,7 +729,7 @@ bool aof_stop(void *self) {
 
 /* What is only in memory would be lost: there is no first base yet, a sync failed, or the disk is full. */
 const char *aof_shutdown_obstacle(const struct aof *a) {
-    if (a->state != AOF_ON) return NULL;
+    if (a->state != AOF_ON || a->parts.persist->data_dropped) return NULL;
     return !a->published ? "Writing initial AOF" : is_failing(a) ? "The AOF cannot be written" : NULL;
 }
 

@@ -151,6 +151,9 @@ static inline bool aof_is_loading(const struct aof *a) {
     return a->state == AOF_LOADING;
 }
 
+/* Whether the configured persistence has a file: the append-only file, or else that of the save points. */
+bool aof_or_snapshot_exists(const struct aof *a);
+
 /* The stream that replicas follow went on without a change of data: after a crash it goes on behind that,
  * too. */
 void aof_note_point(struct aof *a);

@@ -165,6 +165,7 @@ void uplink_leave(struct uplink *u) {
     u->sync_end = 0;
     discarded_cancel(&u->discarded);
     uplink_disconnect(u);
+    if (u->parts.persist->data_dropped) uplink_adopt_data(u);
     mem_free(u->host);
     u->host = NULL;
     u->port = 0;
@@ -187,7 +188,6 @@ void uplink_retry_now(struct uplink *u) {
 
 bool uplink_stop(struct uplink *u) {
     if (u->state != UPLINK_NONE) {
-        u->old_data_dropped = false; /* `loading` stays set, so the files are not overwritten */
         uplink_disconnect(u);
         uplink_set_state(u, UPLINK_NONE);
     }

@@ -46,6 +46,7 @@ struct uplink_parts {
     void (*replaced)(void *owner);
     /* Gets the stream offset that is on this server's disk. Returns false if there is no append-only file. */
     bool (*durable)(void *owner, uint64_t *offset);
+    bool (*has_files)(void *owner); /* that a start would load */
     void *owner;
 };
 
@@ -112,11 +113,10 @@ struct uplink {
     bool difference_follows; /* the primary has announced that its snapshot is that of the catch-up */
     bool catch_up_failed;    /* the next attempt asks for a full sync */
     bool drop_pending;       /* the link goes down as soon as the keys are loaded or merged */
-    bool awaits_save;        /* the transfer cannot go on until `discarded` has saved the old data */
+    bool awaits_save;        /* the transfer cannot go on until the old data is saved */
     bool load_has_work;      /* the transfer has more to do at once */
     bool async;              /* the full sync brings a later state of the same stream */
     bool memory_checked;     /* it was checked whether the new data fits beside the old */
-    bool old_data_dropped;   /* it did not fit, so the old data was dropped */
     bool sync_overflowed;    /* the last full sync could not buffer the new writes */
     bool resync_wanted;  /* VERIFY RESYNC: the link asks for no partial resync until the data was replaced */
     uint64_t memory_max; /* what this process may use during the sync; 0: not looked up yet */
@@ -170,6 +170,13 @@ uint64_t uplink_sync_waiting_bytes(const struct uplink *u);
 static inline enum uplink_state uplink_shown_state(const struct uplink *u) {
     return u->state == UPLINK_UP && u->parts.stream->applied < u->sync_end ? UPLINK_LOADING : u->state;
 }
+/* After a full sync has dropped the old data, a promotion would overwrite the files with nothing. */
+static inline bool uplink_has_data_only_in_files(const struct uplink *u) {
+    return u->parts.persist->data_dropped && u->parts.has_files(u->parts.owner);
+}
+#define UPLINK_DROPPED_ADVICE                                                                                \
+    "This replica has dropped its data for a full sync. If its primary does not return, restart this "       \
+    "replica, which then loads its files."
 /* Whether REPLICAOF with the same primary should make the link try again. */
 static inline bool uplink_waits_for_operator(const struct uplink *u) {
     return u->state == UPLINK_REFUSED || (u->state == UPLINK_DOWN && u->rejected[0]);

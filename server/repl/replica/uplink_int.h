@@ -138,5 +138,7 @@ bool uplink_is_merging(const struct uplink *u);
 /* Gives up the sync in progress, if any. A merge that has changed keys is finished instead: the link is UP.
  */
 void uplink_load_stop(struct uplink *u);
+/* The data in memory is served from now on, and replaces that of the files. */
+void uplink_adopt_data(struct uplink *u);
 
 #endif

@@ -105,8 +105,12 @@ static void end_loading(struct uplink *u) {
     backlog_clear(&u->sync_buffer);
     u->async = false;
     u->parts.persist->loading_shadow = false;
-    if (u->old_data_dropped) u->parts.persist->loading = false;
-    u->old_data_dropped = false;
+}
+
+void uplink_adopt_data(struct uplink *u) {
+    struct persist *p = u->parts.persist;
+    if (p->data_dropped) p->data_dropped = p->loading = false;
+    u->parts.replaced(u->parts.owner);
 }
 
 /* Whether the primary is empty and has an unknown history. It may have lost its files, and following it
@@ -118,11 +122,13 @@ static bool primary_lost_data(const struct uplink *u) {
         return false;
     /* The same history: a FLUSHALL was missed. */
     if (slice_is(slice_of(u->id), u->parts.stream->id)) return false;
-    return keyspace_count(ks) > 0;
+    return keyspace_count(ks) > 0 || uplink_has_data_only_in_files(u);
 }
 
 static void reject_empty_primary(struct uplink *u) {
     struct buf advice = {0};
+    if (uplink_has_data_only_in_files(u))
+        buf_append_str(&advice, "Its data is only in its files. Restart it first, to load them. ");
     if (repl_is_managed(u->parts.membership))
         buf_append_str(&advice, "'torc-ctl remove' detaches it and keeps its data; 'torc-ctl add' then");
     else
@@ -168,7 +174,7 @@ static void finish_full_sync(struct uplink *u) {
     u->resync_wanted = false;
     u->retry_delay_us = uplink_first_retry_delay_us(u);
     apply_begin(parts->apply);
-    parts->replaced(parts->owner);
+    uplink_adopt_data(u);
     if (u->drop_pending) return;
     io_stream_recv_resume(&u->connection->stream);
     uplink_send_ack(u);
@@ -288,8 +294,23 @@ static void reject_snapshot(struct uplink *u) {
     uplink_reject(u);
 }
 
+/* With `acks`, writes may be only here and in the primary's memory. A failing save does not stop the sync,
+ * which may be what repairs the cause. */
+static bool has_unsaved_acks(const struct uplink *u) {
+    const struct persist *p = u->parts.persist;
+    uint64_t offset;
+    return u->parts.membership->acks && u->parts.conf->read_only && u->parts.keyspace->dirty &&
+           p->conf.save.count && p->stats.last_ok && !u->parts.durable(u->parts.owner, &offset);
+}
+
+/* A drop would abort a snapshot, and leave a rewrite of the append-only file without data. */
+static bool is_saving_old_data(const struct uplink *u) {
+    const struct persist *p = u->parts.persist;
+    return u->discarded.wanted || p->snapshot || p->wanted || (p->held & PERSIST_REWRITE);
+}
+
 /* Drops the old data if it does not fit into memory beside the new, or if repl-diskless-load says so. The
- * files keep the old data until the transfer succeeds or fails. A replica with maxdisk cannot tell in
+ * files keep the old data until a full sync succeeds. A replica with maxdisk cannot tell in
  * advance which values can go to disk, so it keeps the old data until memory and disk are both full. */
 static void check_memory(struct uplink *u) {
     const struct uplink_parts *parts = &u->parts;
@@ -300,7 +321,8 @@ static void check_memory(struct uplink *u) {
     bool fits = !is_exhausted && machine_has_room(u, incoming);
     u->memory_checked = parts->keyspace->disk == NULL;
     if (keyspace_count(parts->keyspace) == 0 || (fits && parts->conf->load_mode != REPL_LOAD_FLUSH)) return;
-    if (u->discarded.wanted) {
+    if (has_unsaved_acks(u) && parts->persist->snapshot == NULL) persist_save_soon(parts->persist);
+    if (is_saving_old_data(u)) {
         u->awaits_save = true;
         u->memory_checked = false;
         u->memory_max = 0;
@@ -319,7 +341,7 @@ static void check_memory(struct uplink *u) {
             "The master's data (%llu MB) does not fit into memory beside what is served (%llu MB): the old "
             "data is dropped now, and clients wait for the new",
             (unsigned long long)(incoming >> 20), (unsigned long long)(here >> 20));
-    u->old_data_dropped = parts->persist->loading = true;
+    parts->persist->data_dropped = parts->persist->loading = true;
     u->far.complete_until_ms = 0;
     key_flush_all(parts->keyspace);
     state_clear(parts->keyspace);
@@ -333,12 +355,12 @@ static bool load(struct uplink *u, int64_t until_us) {
         uplink_drop(u, "The full sync is given up, because the data that it would replace cannot be saved.");
         return false;
     }
-    if (u->awaits_save && u->discarded.wanted) return false;
+    if (u->awaits_save && is_saving_old_data(u)) return false;
     u->awaits_save = false;
     do {
         state = transfer_step(&u->transfer, io_now_refresh(u->parts.io));
     } while (state == TRANSFER_MORE && io_now_us(u->parts.io) < until_us);
-    if (u->merge == NULL) check_memory(u);
+    if (u->merge == NULL && state != TRANSFER_FAILED) check_memory(u);
     if (u->merge && rdb_receiver_keys(u->transfer.receiver) && !difference_fits(u)) {
         give_up_catch_up(u, "the changed keys may not fit into memory beside the old ones");
         return false;
@@ -374,7 +396,8 @@ static bool load(struct uplink *u, int64_t until_us) {
 /* The disk has its room back only when the old data has been freed. */
 static bool awaits_room(const struct uplink *u) {
     const struct keyspace *ks = u->parts.keyspace;
-    return evict_delays_replication(ks) || (u->old_data_dropped && ks->disk && reaper_pending(ks->reaper));
+    return evict_delays_replication(ks) ||
+           (u->parts.persist->data_dropped && ks->disk && reaper_pending(ks->reaper));
 }
 
 void uplink_load_turn(struct uplink *u, int64_t until_us) {
@@ -391,7 +414,7 @@ bool uplink_load_has_work(const struct uplink *u) {
     if (u->state != UPLINK_LOADING) return can_send_leaves(u);
     if (has_received_all(u)) return merge_can_step(u->merge);
     if (awaits_room(u)) return false;
-    return u->discarded.failing || (u->awaits_save ? !u->discarded.wanted : u->load_has_work);
+    return u->discarded.failing || (u->awaits_save ? !is_saving_old_data(u) : u->load_has_work);
 }
 
 bool uplink_load_waits_locally(const struct uplink *u) {
@@ -400,7 +423,7 @@ bool uplink_load_waits_locally(const struct uplink *u) {
 
 void uplink_load_stop(struct uplink *u) {
     end_catch_up(u);
-    bool old_data_dropped = u->old_data_dropped;
+    if (u->state == UPLINK_LOADING && uplink_has_data_only_in_files(u))
+        log_warning(u->parts.log, "%s", UPLINK_DROPPED_ADVICE);
     end_loading(u);
-    if (old_data_dropped) u->parts.replaced(u->parts.owner);
 }
