@@ -158,10 +158,25 @@ static bool halt(struct down *d, enum process_kind kind, bool primaries) {
     return ok && (!d->is_all || ports_are_closed(d));
 }
 
+/* A primary tells the sentinels where it has stopped only after it has confirmed the halt. */
+static void await_exits(struct down *d) {
+    struct local_process local;
+    RUNNING_FOR(p, &d->running) {
+        if (p->state != RUNNING_HALTED || !p->is_primary || !p->is_local) continue;
+        machine_process(&d->machine, p->kind, p->at.port, &local);
+        CTL_WAIT(w, &d->c->link, CTL_WAIT_BRIEF_MS) {
+            if (!d->machine.runner->is_running(&d->machine, &local)) break;
+        }
+    }
+}
+
 static bool halt_servers(struct down *d) {
     const struct machine *m = &d->machine;
     if (d->is_all || (m->index >= 0 && m->deployment->machine_count == 1)) pause_writes(d);
-    if (halt(d, PROCESS_SERVER, false) && halt(d, PROCESS_SERVER, true)) return true;
+    if (halt(d, PROCESS_SERVER, false) && halt(d, PROCESS_SERVER, true)) {
+        await_exits(d);
+        return true;
+    }
     send_to_primaries(d, "UNPAUSE", NULL);
     running_ask_roles(&d->running); /* which waits until that has arrived */
     return false;
