@@ -7,7 +7,7 @@ enum member_history {
     HISTORY_NONE,
     HISTORY_STOPPED,    /* it was stopped in order, and the group may have gone on without it */
     HISTORY_FILES_LOST, /* it is set up to persist its data, and its files have less than they had */
-    HISTORY_DROPPED,    /* it has dropped its data for a full sync, and only a restart loads its files */
+    HISTORY_DROPPED,    /* it has dropped its data for a full sync, and has yet to load its files */
 };
 
 /* A setting of a group, "<run> <epoch> <offset>": that run of the primary has saved its data and ended, and

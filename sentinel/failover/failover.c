@@ -92,7 +92,7 @@ static bool position_of(const struct failover_member *m, struct member_position 
 
 /* A member that is still loading its files reports no data, and is asked again. */
 static bool has_final_report(const struct failover_member *m) {
-    return m->reported && m->data.completeness != DATA_NONE;
+    return m->reported && m->data.completeness != DATA_NONE && m->data.history != HISTORY_DROPPED;
 }
 
 /* --- the lease --- */
@@ -433,7 +433,7 @@ static int64_t step_detach(struct failover *f, int64_t now_us) {
     bool proven = f->fence_quorum && quorum && !forced && !f->awaits_all;
     const struct failover_member *chosen = best_candidate(f, proven, &data);
     enum failover_hold hold = chosen ? hold_reason(f, &data, f->fence_quorum && quorum) : HOLD_NONE;
-    if (hold_awaits_dropped(f, chosen && !is_empty(f, &data) ? &data : NULL, quorum)) hold = HOLD_DROPPED;
+    if (!proven && hold_awaits_dropped(f, chosen ? &data : NULL)) hold = HOLD_DROPPED;
     f->hold = forced && chosen ? HOLD_NONE : hold;
     if (chosen == NULL || !((quorum && !f->awaits_all) || forced || all_are_back(f))) {
         f->phase_us = now_us; /* after an outage members return together; time the wait from the first */

@@ -52,11 +52,11 @@ enum failover_hold hold_reason(const struct failover *f, const struct member_pos
     return rule_may_be_outlived(data) && !all_are_back(f) ? HOLD_OUTLIVED : HOLD_NONE;
 }
 
-bool hold_awaits_dropped(const struct failover *f, const struct member_position *data, bool has_quorum) {
+bool hold_awaits_dropped(const struct failover *f, const struct member_position *data) {
     for (const struct failover_member *m = f->members; m < f->members + f->member_count; m++) {
         if (m->standby || !is_back(m) || m->data.history != HISTORY_DROPPED) continue;
-        if (data == NULL) return true;
-        if (!has_quorum && (m->data.offset > data->offset || data->epoch < f->promotion.epoch)) return true;
+        if (m->data.epoch > f->promotion.epoch) continue; /* written in a group that it was in before */
+        if (data == NULL || rule_compare(&m->data, data) > 0) return true;
     }
     return false;
 }

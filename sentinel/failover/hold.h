@@ -10,9 +10,8 @@
 struct member_position hold_stop_position(const struct record_group *g, const char *name);
 /* `data` is the best candidate's. `is_proven`: a quorum for `acks` has reported. */
 enum failover_hold hold_reason(const struct failover *f, const struct member_position *data, bool is_proven);
-/* Whether the restart of a replica with HISTORY_DROPPED may bring back the only data, or acknowledged writes.
- * `data` is NULL if no candidate has data. */
-bool hold_awaits_dropped(const struct failover *f, const struct member_position *data, bool has_quorum);
+/* Whether a replica with HISTORY_DROPPED may become the best candidate. `data` is NULL if there is none. */
+bool hold_awaits_dropped(const struct failover *f, const struct member_position *data);
 /* Whether a candidate that has restarted, in a group without acks, may lack acknowledged writes. */
 bool hold_may_lack_writes(const struct failover *f, const struct member_position *data);
 

@@ -49,8 +49,7 @@ static void report_dropped(const struct health *h, const struct record_group *g,
         findings_add(out, FINDING_NOT_SERVING, g->name,
                      "%s has lost its primary during a full sync, for which %s:%u had dropped its data.",
                      g->name, m->host, m->port);
-        findings_fix(out, "Start the servers that are down. If the group still waits, restart that replica, "
-                          "so that it loads its files.");
+        findings_fix(out, "Wait while that replica loads its files. Restart it if its log says so.");
     }
 }
 

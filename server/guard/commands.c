@@ -245,7 +245,8 @@ static void cmd_guard_refuse(struct call *call) {
 /* How complete the data is, for GUARD DETACH. 0: there is no consistent data set. 1: it has every write
  * that it ever acknowledged. 2: it is consistent, but may be older than that, or has been dropped. */
 static int completeness(const struct guard *g) {
-    if (g->parts.persist->loading) return g->parts.persist->data_dropped ? 2 : 0;
+    if (g->parts.persist->data_dropped) return 2;
+    if (g->parts.persist->loading) return 0;
     return g->data_complete && g->group ? 1 : 2; /* without a record it may have lost its disk */
 }
 
@@ -269,14 +270,15 @@ static void cmd_guard_detach(struct call *call) {
         return;
     }
     guard_detach(g, epoch);
+    bool is_in_files = uplink_has_data_only_in_files(&g->parts.repl->uplink);
+    bool is_empty = g->parts.persist->data_dropped && !is_in_files;
     resp_array(call->reply, 6);
-    resp_int(call->reply, (int64_t)stream_epoch_of(slice_of(stream->id)));
-    resp_int(call->reply, (int64_t)stream->applied);
+    resp_int(call->reply, is_empty ? 0 : (int64_t)stream_epoch_of(slice_of(stream->id)));
+    resp_int(call->reply, is_empty ? 0 : (int64_t)stream->applied);
     resp_int(call->reply, completeness(g));
     resp_bulk_cstr(call->reply, g->parts.run_id);
-    resp_int(call->reply, (int64_t)(stream->applied - repl_stream_writes_end(stream)));
-    resp_int(call->reply,
-             uplink_has_data_only_in_files(&g->parts.repl->uplink) ? HISTORY_DROPPED : guard_history(g));
+    resp_int(call->reply, is_empty ? 0 : (int64_t)(stream->applied - repl_stream_writes_end(stream)));
+    resp_int(call->reply, is_in_files ? HISTORY_DROPPED : guard_history(g));
 }
 
 /* --- heartbeat connections --- */

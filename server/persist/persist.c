@@ -92,6 +92,14 @@ char *persist_file_path(const struct persist *p) {
     return copy;
 }
 
+bool persist_has_known_file(const struct persist *p) {
+    struct io_file_id file;
+    char *path = persist_file_path(p);
+    int error = io_disk_identify(p->io, path, &file);
+    mem_free(path);
+    return error == 0 && file.number == p->known.number && file.size == p->known.size;
+}
+
 static void loaded_at_start(void *owner, const struct load_result *r);
 
 static void key_expired(void *owner, int db_index, struct slice key) {
@@ -116,7 +124,7 @@ static void begin_load(struct persist *p, bool merge,
     mem_free(path);
 }
 
-static void loaded_at_start(void *owner, const struct load_result *r) {
+static void loaded_or_failed(void *owner, const struct load_result *r) {
     struct persist *p = owner;
     p->load = NULL;
     p->loading = false;
@@ -130,7 +138,17 @@ static void loaded_at_start(void *owner, const struct load_result *r) {
     }
     log_loaded(p, r);
     p->loaded = r->point;
-    p->started(p->owner);
+}
+
+static void loaded_at_start(void *owner, const struct load_result *r) {
+    struct persist *p = owner;
+    loaded_or_failed(p, r);
+    if (!p->failed) p->started(p->owner);
+}
+
+void persist_load_again(struct persist *p) {
+    p->keyspace->dirty = 0;
+    begin_load(p, false, loaded_or_failed);
 }
 
 static void reloaded(void *owner, const struct load_result *r) {
@@ -469,14 +487,15 @@ const char *persist_must_end(const struct persist *p) {
 /* --- gates --- */
 
 static bool is_loading(void *owner) {
-    return ((const struct persist *)owner)->loading;
+    const struct persist *p = owner;
+    return p->loading || p->data_dropped;
 }
 
 static struct exec_verdict check_loading(void *owner, struct call *call) {
     if (call->command_flags & COMMAND_LOADING) return EXEC_PASS;
     bool names_primary = call->spec->id == CMD_REPLICAOF || call->spec->id == CMD_SLAVEOF;
     if (names_primary && ((const struct persist *)owner)->data_dropped) return EXEC_PASS;
-    return exec_refusal("LOADING Redis is loading the dataset in memory");
+    return exec_refusal(PERSIST_LOADING_ERROR);
 }
 
 static bool is_failing(void *owner) {
@@ -566,7 +585,7 @@ void persist_deinit(struct persist *p) {
 }
 
 bool persist_saves_at_shutdown(const struct persist *p) {
-    return p->conf.save.count > 0 && !p->loading;
+    return p->conf.save.count > 0 && !p->loading && !p->data_dropped;
 }
 
 void persist_save_for_shutdown(struct persist *p, struct call *call) {
@@ -586,6 +605,10 @@ void persist_unlink_temp(const struct persist *p) {
 }
 
 void persist_reload(struct persist *p, struct call *call, bool save, struct persist_reload reload) {
+    if (p->data_dropped) {
+        resp_error(call->reply, PERSIST_LOADING_ERROR);
+        return;
+    }
     bool busy = save ? persist_is_saving(p) || p->load : !can_begin(p) || p->wanted;
     if (busy || (call->flags & CALL_IN_EXEC)) {
         resp_error(call->reply, "ERR A snapshot is under way, or this is a transaction: cannot reload now");

@@ -15,6 +15,8 @@
 #include "server/persist/files/origin.h"
 #include "server/persist/files/stream_point.h"
 
+#define PERSIST_LOADING_ERROR "LOADING Redis is loading the dataset in memory"
+
 struct io;
 struct load;
 struct load_result;
@@ -117,7 +119,7 @@ struct persist {
     bool too_slow;         /* the snapshot under way ends because the disk does not keep up: no error */
     int64_t not_before_us; /* what was put off for that */
     bool loading;          /* while it is true most commands are refused */
-    bool data_dropped;     /* for a full sync; implies `loading`, and no file is replaced meanwhile */
+    bool data_dropped;     /* for a full sync; clients get LOADING, and no file is replaced meanwhile */
     bool failed;           /* the file at the start could not be loaded: the server must not run */
     /* Told when the snapshot of a SHUTDOWN is done, and when the file at the start is loaded. */
     bool (*shutdown_done)(void *owner, const char *error); /* returns whether the data is safe */
@@ -137,6 +139,8 @@ void persist_register_options(void *self, struct conf *conf);
 bool persist_start(struct persist *p, struct exec *exec);
 /* Begins to load it, if there is one; then `started` is told. Not if somebody else brings the data. */
 void persist_load(struct persist *p);
+/* Begins to load the snapshot in place of dropped data. An error sets `failed`. */
+void persist_load_again(struct persist *p);
 /* CONFIG SET dir, dbfilename or save: false if the files that count now are another server's. */
 bool persist_apply_files(void *persist, struct conf_error *err);
 /* The server is found at another port. */
@@ -145,6 +149,8 @@ void persist_set_port(struct persist *p, int port);
 void persist_let_go(struct persist *p);
 /* Where the snapshot is, or would be; the caller frees it. */
 char *persist_file_path(const struct persist *p);
+/* Whether the snapshot there is the one that was loaded or written last. */
+bool persist_has_known_file(const struct persist *p);
 /* Whether somebody else may have the walk now (persist_hold). */
 bool persist_is_idle(const struct persist *p);
 /* Whether data is being loaded, or saved for DEBUG RELOAD. */

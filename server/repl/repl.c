@@ -192,7 +192,7 @@ static void cmd_replicaof(struct call *call) {
     }
     bool promotes = slice_is(*host, "no") && slice_is(call->argv[2], "one");
     if (promotes && uplink_has_data_only_in_files(&r->uplink)) {
-        resp_error(call->reply, "LOADING " UPLINK_DROPPED_ADVICE);
+        resp_error(call->reply, r->uplink.reload ? PERSIST_LOADING_ERROR : "LOADING " UPLINK_DROPPED_ADVICE);
         return;
     }
     r->parts.describe(call->session, &client);
@@ -318,10 +318,6 @@ static bool durable(void *owner, uint64_t *offset) {
     }
     *offset = r->durable_offset;
     return true;
-}
-
-static bool has_files(void *owner) {
-    return aof_or_snapshot_exists(((const struct repl *)owner)->parts.aof);
 }
 
 static void tell_point(void *owner, struct stream_point *point) {
@@ -511,7 +507,7 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                                    .port = parts->port,
                                                    .port_owner = parts->net,
                                                    .replaced = replaced,
-                                                   .has_files = has_files,
+                                                   .aof = parts->aof,
                                                    .durable = durable,
                                                    .owner = r});
     use_reports_init(&r->use_reports, &r->uplink);

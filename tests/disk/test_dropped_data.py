@@ -3,12 +3,25 @@ import os
 
 import pytest
 import redis
-from lib import GROUP, Deployment, wait_until
+from lib import GROUP, TIMEOUT_S, Deployment, succeeds, wait_until
 from lib.disk_states import SMALL_DISK, assert_values, fill_beyond_memory
 from lib.repair import wait_until_caught_up
 
 OPTIONS = (*SMALL_DISK, "--maxdisk", "40mb", "--repl-diskless-sync-delay", 0)
-FILES = {"snapshot": ("--save", "3600 1"), "aof": ("--appendonly", "yes"), "none": ()}
+CURRENT = {"snapshot": ("--save", "3600 1"), "aof": ("--appendonly", "yes")}
+FILES = CURRENT | {"older snapshot": ("--save", "3600 1", "--stop-writes-on-bgsave-error", "no"), "none": ()}
+
+
+def spoil_saves(server, files):
+    """Returns a function that brings the last snapshot back, and makes a save point due."""
+    if files != "older snapshot":
+        return lambda: None
+    server.run("SAVE")
+    snapshot = server.folder / "dump.rdb"
+    aside = snapshot.rename(server.folder / "aside")
+    snapshot.mkdir()
+    succeeds(server.run, "SET", "unsaved", 1)
+    return lambda: (snapshot.rmdir(), aside.rename(snapshot), server.run("CONFIG", "SET", "save", "1 0"))
 
 
 def crash_after_the_drop(primary, replica):
@@ -36,53 +49,80 @@ def test_two_copies_of_the_keys_may_exceed_maxmemory(sandbox):
     assert replica.run("DEBUG", "DIGEST") == primary.run("DEBUG", "DIGEST")
 
 
+@pytest.mark.parametrize("files", FILES)
+@pytest.mark.parametrize("policy", ["noeviction", "allkeys-lru"])
+def test_a_full_disk_costs_only_data_that_is_saved_or_a_cache(sandbox, files, policy):
+    primary, replica = sandbox.server(*OPTIONS), sandbox.server(*OPTIONS, *FILES[files], "--maxmemory-policy", policy)
+    values, _ = (fill_beyond_memory(server.client(), 28) for server in (primary, replica))
+    spoil_saves(replica, files)
+    replica.follow(primary)
+    assert ("old data is dropped" in replica.log()) == (files in CURRENT or policy == "allkeys-lru")
+    assert_values(replica.client(), values)
+    replica.kill()
+
+
 @pytest.mark.parametrize("event", ["a restart", "a crash", "another primary", "an empty primary", "a promotion"])
 @pytest.mark.parametrize("files", FILES)
 def test_after_a_failed_sync(sandbox, files, event):
     primary, replica = sandbox.server(*OPTIONS), sandbox.server(*OPTIONS, *FILES[files])
-    values = fill_beyond_memory(primary.client(), 15)
+    values = fill_beyond_memory(primary.client(), 12)
     replica.follow(primary)
     wait_for_aof(replica)
-    if files == "snapshot":
-        replica.run("SAVE")
-        replica.run("CONFIG", "SET", "save", "1 0")
+    mend_saves = spoil_saves(replica, files)
+    primary.run("FUNCTION", "LOAD", "#!lua name=f\nredis.register_function('f', function() return 1 end)")
+    primary.run("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC")
+    primary.run("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+    primary.client().pipeline().hset("document", "n", 1).set("expired", 1, px=50).execute()
+    wait_until_caught_up(primary, replica)
     crash_after_the_drop(primary, replica)
-    wait_until(lambda: replica.info("replication")["master_current_sync_attempts"] > 3, "a save point is due")
-    with pytest.raises(redis.BusyLoadingError):
-        replica.run("GET", next(iter(values)))
+    mend_saves()
+    if files in CURRENT:
+        wait_until(lambda: succeeds(replica.run, "DBSIZE"), "it has loaded its files")
+        assert_values(replica.client(), values)
+        assert replica.run("FUNCTION", "LIST") and replica.run("FT.SEARCH", "i", "*")[0] == 1
+    else:
+        wait_until(lambda: replica.info("replication")["master_current_sync_attempts"] > 2, "it has tried again")
+        for command in ("GET", "key"), ("DEBUG", "RELOAD"):
+            with pytest.raises(redis.BusyLoadingError):
+                replica.run(*command)
 
     if event == "another primary":
         other = sandbox.server(*OPTIONS)
-        values = fill_beyond_memory(other.client(), 15)
+        values = fill_beyond_memory(other.client(), 12)
         replica.follow(other)
         assert_values(replica.client(), values)
         wait_for_aof(replica)
     elif event == "an empty primary":
         primary.start()
-        wait_until(lambda: replica.follows(primary) if files == "none" else "Restart it first" in replica.log(), "it has decided")
-    elif event == "a promotion" and files == "none":
-        replica.run("REPLICAOF", "NO", "ONE")
-        assert replica.client().set("key", "value")
-    elif event == "a promotion":
+        wait_until(lambda: replica.follows(primary) if files == "none" else "KEEPS" in replica.log(), "it has decided")
+    elif event == "a promotion" and files == "older snapshot":
         with pytest.raises(redis.BusyLoadingError, match="restart this replica"):
             replica.run("REPLICAOF", "NO", "ONE")
+    elif event == "a promotion":
+        replica.run("REPLICAOF", "NO", "ONE")
+        values |= fill_beyond_memory(replica.client(), 1)
     (replica.kill if event == "a crash" else replica.stop)()
     assert_values(replica.start().client(), dict.fromkeys(values) if files == "none" else values)
 
 
-@pytest.mark.parametrize("files", ["snapshot", "aof"])
-def test_acknowledged_writes_survive_a_crash_of_the_primary(sandbox, files):
-    deployment = Deployment(sandbox, {GROUP: 2}, tolerant=True, server_options=(*OPTIONS, *FILES[files])).start()
-    primary, (replica,) = deployment.primary(), deployment.replicas()
-    deployment.set_acks(1)
+@pytest.mark.parametrize("members, acks, returns", [(2, 0, True), (2, 0, False), (2, 1, True), (2, 1, False), (3, 1, False)])
+@pytest.mark.parametrize("files", CURRENT)
+def test_a_crash_of_the_primary_needs_no_operator(sandbox, files, members, acks, returns):
+    deployment = Deployment(sandbox, {GROUP: members}, tolerant=True, server_options=(*OPTIONS, *FILES[files])).start()
+    primary, replicas = deployment.primary(), deployment.replicas()
+    deployment.set_acks(acks)
     values = fill_beyond_memory(primary.client(), 1)
     primary.run("SAVE")
-    values |= fill_beyond_memory(primary.client(), 15)
-    crash_after_the_drop(primary, replica)
-    primary.start()
-    if files == "snapshot":
-        wait_until(lambda: deployment.sentinel().sentinel_master(GROUP).get("guard-state") == "fenced", "the primary is back")
-        wait_until(lambda: "restart that replica" in str(deployment.ctl("check")), "the check names the remedy")
-        replica.restart()
-    deployment.wait_until_healthy()
+    values |= fill_beyond_memory(primary.client(), 12)
+    for replica in replicas:
+        wait_until_caught_up(primary, replica)
+    epoch = deployment.epoch()
+    crash_after_the_drop(primary, replicas[0])
+    if returns:
+        primary.start()
+    else:
+        deployment.set_down_after(1000)
+    wait_until(lambda: deployment.epoch() > epoch, "there is a new primary")
+    deployment.set_down_after(int(1000 * TIMEOUT_S))
+    deployment.recover()
     assert_values(deployment.proxy.client(), values)

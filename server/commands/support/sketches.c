@@ -34,11 +34,9 @@ static bool fits(const void *owner, uint64_t bytes) {
     uint64_t used = (uint64_t)num_clamp(evict_lasting_bytes(ks), 0, INT64_MAX), limit = evict_limit(ks);
     if (limit == 0 || limit > ks->machine_bytes || (call->session->flags & SESSION_IMPORTS))
         return used + bytes <= ks->machine_bytes;
-    bool evicts_any_key =
-        ks->conf.maxmemory_policy != EVICT_NONE && !(ks->conf.maxmemory_policy & EVICT_VOLATILE);
     /* Eviction or the disk can make room, but one value must not displace all others and then itself. */
     return used + bytes <= limit ||
-           ((evicts_any_key || ks->disk_room == DISK_MAKES_ROOM) && bytes <= limit / 2);
+           ((evict_takes_any_key(ks) || ks->disk_room == DISK_MAKES_ROOM) && bytes <= limit / 2);
 }
 
 struct sketch_budget sketch_budget_of(const struct call *call) {

@@ -61,6 +61,10 @@ static inline bool evict_delays_replication(const struct keyspace *ks) {
            evict_delays_loading(ks);
 }
 
+static inline bool evict_takes_any_key(const struct keyspace *ks) {
+    return ks->conf.maxmemory_policy != EVICT_NONE && !(ks->conf.maxmemory_policy & EVICT_VOLATILE);
+}
+
 enum evict_result {
     EVICT_ROOM,    /* there is room */
     EVICT_GOES_ON, /* `keys_max` keys were not enough: ask for more */

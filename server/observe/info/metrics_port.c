@@ -53,7 +53,6 @@ static const char *why_not_ready(struct monitoring *m) {
     struct metrics_port *port = LIST_OWNER(m, struct metrics_port, monitoring);
     const struct system *sys = port->system;
     if (sys->saving || shutdown_drain_active(&sys->drain)) return "It is shutting down.";
-    if (uplink_has_data_only_in_files(&sys->repl->uplink)) return UPLINK_DROPPED_ADVICE;
     if (!*port->loaded || sys->persist->loading) return "It is loading its data.";
     if (exec_has_yielded(sys->exec)) return "A script is busy.";
     if (exec_all_paused_ms(sys->exec) > SHORT_PAUSE_MS) return "CLIENT PAUSE holds all commands.";

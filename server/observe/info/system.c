@@ -188,7 +188,7 @@ static const char *end(struct system *sys, struct call *call, unsigned actions) 
         answer_halt(sys, aof_shutdown_obstacle(sys->aof));
         return error;
     }
-    bool save = (actions & SHUTDOWN_SAVE) && !sys->persist->loading;
+    bool save = (actions & SHUTDOWN_SAVE) && !sys->persist->loading && !sys->persist->data_dropped;
     /* A member that has lost its files must not overwrite those that an operator is bringing back. */
     if (!(actions & (SHUTDOWN_SAVE | SHUTDOWN_NOSAVE)))
         save = persist_saves_at_shutdown(sys->persist) && !guard_has_lost_files(sys->drain.guard);

@@ -528,6 +528,13 @@ bool aof_load_some(struct aof *a) {
     return false;
 }
 
+void aof_load_again(struct aof *a) {
+    a->reloading = true;
+    a->was_on = a->state == AOF_ON;
+    a->state = AOF_LOADING;
+    loading_begin(a->parts.loading, a->parts.keyspace, 0, io_now_us(a->parts.io));
+}
+
 /* --- DEBUG LOADAOF --- */
 
 static bool reload_step(struct task *task, struct keyspace *ks) {
@@ -547,14 +554,11 @@ void aof_reload(struct aof *a, struct call *call) {
         resp_error(call->reply, "ERR DEBUG LOADAOF must come last, in a transaction without scripts");
         return;
     }
-    if (a->reloading || (a->state != AOF_ON && a->state != AOF_OFF)) {
+    if (a->reloading || a->parts.persist->data_dropped || (a->state != AOF_ON && a->state != AOF_OFF)) {
         resp_error(call->reply, "ERR loading is under way already");
         return;
     }
-    a->reloading = true;
-    a->was_on = a->state == AOF_ON;
-    a->state = AOF_LOADING;
-    loading_begin(a->parts.loading, call->keyspace, 0, io_now_us(a->parts.io));
+    aof_load_again(a);
     a->reload_task = (struct task){.step = reload_step, .cancel = reload_cancel, .has_effects = true};
     task_start(call->keyspace, &a->reload_task, call->session);
 }
@@ -678,10 +682,13 @@ bool aof_or_snapshot_exists(const struct aof *a) {
     return p->conf.save.count > 0 && p->known.number != 0;
 }
 
+bool aof_has_all_writes(const struct aof *a) {
+    return a->state == AOF_ON && a->published && aof_is_sound(a) && !is_failing(a);
+}
+
 /* A stream that has not begun leaves the files their own position: they may be another server's. */
 void aof_note_point(struct aof *a) {
     struct stream_point now = {0};
-    if (a->parts.persist->data_dropped) return;
     tell_point(a, &now);
     if (now.id[0] && now.offset == 0 && a->parts.keyspace->follows && a->parts.persist->loaded.id[0] == 0)
         return;

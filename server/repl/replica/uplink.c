@@ -119,7 +119,7 @@ static void on_retry(struct io_timer *timer) {
     if (u->state != UPLINK_DOWN || u->host == NULL) return;
     if (io_now_us(u->parts.io) < u->paused_until_us)
         io_timer_set(u->parts.io, timer, u->paused_until_us);
-    else if (u->discarded.failing) /* spare the primary a full sync that could not finish */
+    else if (u->discarded.failing || u->reload) /* spare the primary a full sync that could not finish */
         io_timer_set(u->parts.io, timer, io_now_us(u->parts.io) + SECOND_US);
     else
         uplink_connect(u, u->host, u->port);
@@ -165,7 +165,10 @@ void uplink_leave(struct uplink *u) {
     u->sync_end = 0;
     discarded_cancel(&u->discarded);
     uplink_disconnect(u);
-    if (u->parts.persist->data_dropped) uplink_adopt_data(u);
+    if (u->parts.persist->data_dropped) {
+        repl_stream_reset_id(u->parts.stream);
+        uplink_adopt_data(u);
+    }
     mem_free(u->host);
     u->host = NULL;
     u->port = 0;

@@ -4,6 +4,7 @@
 
 #include "common/io/io_stream.h"
 #include "common/net/tls.h"
+#include "server/persist/aof/aof.h"
 #include "server/repl/core/file_queue.h"
 #include "server/repl/core/membership.h"
 #include "server/repl/core/options.h"
@@ -33,6 +34,7 @@ struct uplink_parts {
     struct logger *log;
     struct keyspace *keyspace;
     struct persist *persist;
+    struct aof *aof;
     struct repl_stream *stream;
     struct replicas *replicas;
     const struct replica_levels *levels;
@@ -46,7 +48,6 @@ struct uplink_parts {
     void (*replaced)(void *owner);
     /* Gets the stream offset that is on this server's disk. Returns false if there is no append-only file. */
     bool (*durable)(void *owner, uint64_t *offset);
-    bool (*has_files)(void *owner); /* that a start would load */
     void *owner;
 };
 
@@ -120,6 +121,10 @@ struct uplink {
     bool sync_overflowed;    /* the last full sync could not buffer the new writes */
     bool resync_wanted;  /* VERIFY RESYNC: the link asks for no partial resync until the data was replaced */
     uint64_t memory_max; /* what this process may use during the sync; 0: not looked up yet */
+    bool has_tried_saving; /* the old data, in this attempt */
+    /* Of dropped data, from the files. No further attempt begins before it has ended. */
+    enum { RELOAD_NONE, RELOAD_POSSIBLE, RELOAD_RUNNING } reload;
+    size_t dropped_keys;
     struct uplink_stats stats;
     /* What the primary sent that this server cannot apply; empty: nothing. Until a full sync has succeeded,
      * the link asks for no partial resync, which would bring the same again. */
@@ -172,11 +177,11 @@ static inline enum uplink_state uplink_shown_state(const struct uplink *u) {
 }
 /* After a full sync has dropped the old data, a promotion would overwrite the files with nothing. */
 static inline bool uplink_has_data_only_in_files(const struct uplink *u) {
-    return u->parts.persist->data_dropped && u->parts.has_files(u->parts.owner);
+    return u->parts.persist->data_dropped && (u->reload || aof_or_snapshot_exists(u->parts.aof));
 }
 #define UPLINK_DROPPED_ADVICE                                                                                \
-    "This replica has dropped its data for a full sync. If its primary does not return, restart this "       \
-    "replica, which then loads its files."
+    "This replica has dropped its data for a full sync, and its files are older. If its primary does not "   \
+    "return, restart this replica, which then loads those files."
 /* Whether REPLICAOF with the same primary should make the link try again. */
 static inline bool uplink_waits_for_operator(const struct uplink *u) {
     return u->state == UPLINK_REFUSED || (u->state == UPLINK_DOWN && u->rejected[0]);

@@ -144,7 +144,7 @@ static void send_psync(struct connection *c) {
     char offset[24];
     uplink_set_state(u, UPLINK_PSYNC);
     snprintf(offset, sizeof(offset), "%llu", (unsigned long long)stream->applied + 1);
-    bool continues = u->rejected[0] == 0 && !u->resync_wanted;
+    bool continues = u->rejected[0] == 0 && !u->resync_wanted && !u->parts.persist->data_dropped;
     if (continues)
         log_notice(u->parts.log, "Trying a partial resynchronization (request %s:%s).", stream->id, offset);
     if (!continues)

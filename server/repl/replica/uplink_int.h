@@ -138,6 +138,15 @@ bool uplink_is_merging(const struct uplink *u);
 /* Gives up the sync in progress, if any. A merge that has changed keys is finished instead: the link is UP.
  */
 void uplink_load_stop(struct uplink *u);
+
+/* --- uplink_old_data.c --- */
+
+bool uplink_difference_fits(struct uplink *u); /* that of a catch-up, beside the old data */
+/* Drops the old data if the new does not fit beside it, or sets `awaits_save` first. */
+void uplink_make_room(struct uplink *u);
+bool uplink_is_saving_old_data(const struct uplink *u);
+bool uplink_reload_has_work(const struct uplink *u);
+void uplink_reload_turn(struct uplink *u); /* only if it has work */
 /* The data in memory is served from now on, and replaces that of the files. */
 void uplink_adopt_data(struct uplink *u);
 

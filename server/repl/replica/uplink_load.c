@@ -4,18 +4,17 @@
  *      catch-up:  +COMPARE ─► send_leaves ─► begin ─► load ─► merge_snapshot ─► finish_full_sync
  *
  * The new data is loaded beside the data that clients are served from (transfer.c), unless both do not fit
- * into memory and onto the disk (check_memory). Writes that the primary lacks are saved first (discarded.c).
+ * into memory and onto the disk (uplink_old_data.c). Writes that the primary lacks are saved first
+ * (discarded.c).
  *
  * In a catch-up (catch_up.c), the data is hashed during PSYNC, and LOADING ends with a merge (merge.c). If
  * that fails for any reason, the next attempt is a full sync. */
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/base/split_number.h"
-#include "common/service/limits.h"
 #include "server/exec/cold_values.h"
 #include "server/keyspace/disk/room.h"
 #include "server/keyspace/reaper.h"
-#include "server/keyspace/request/keys.h"
 #include "server/persist/files/aof_format.h"
 #include "server/repl/primary/catch_up.h"
 #include "server/repl/replica/uplink_int.h"
@@ -45,7 +44,7 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
                                      .checksum = parts->persist->conf.rdb_checksum,
                                      .key_delay_us = &parts->persist->conf.key_load_delay_us};
     uplink_set_state(u, UPLINK_LOADING);
-    u->load_has_work = u->memory_checked = u->awaits_save = false;
+    u->load_has_work = u->memory_checked = u->awaits_save = u->has_tried_saving = false;
     u->memory_max = 0;
     u->lacks_snapshot = true;
     if (may_discard_writes(u, id, offset))
@@ -105,12 +104,6 @@ static void end_loading(struct uplink *u) {
     backlog_clear(&u->sync_buffer);
     u->async = false;
     u->parts.persist->loading_shadow = false;
-}
-
-void uplink_adopt_data(struct uplink *u) {
-    struct persist *p = u->parts.persist;
-    if (p->data_dropped) p->data_dropped = p->loading = false;
-    u->parts.replaced(u->parts.owner);
 }
 
 /* Whether the primary is empty and has an unknown history. It may have lost its files, and following it
@@ -246,31 +239,6 @@ static bool has_received_all(const struct uplink *u) {
     return u->merge && merge_has_received(u->merge);
 }
 
-/* The first call of a sync asks whether `incoming` bytes will fit, of which a disk takes what exceeds
- * maxmemory. Later calls watch the memory as it fills. */
-static bool machine_has_room(struct uplink *u, uint64_t incoming) {
-    const struct keyspace *ks = u->parts.keyspace;
-    uint64_t here = (uint64_t)ks->account->used;
-    if (u->memory_max) return here <= u->memory_max;
-    uint64_t total = limits_memory_bytes(u->parts.io);
-    u->memory_max = total - total / 16;
-    return (ks->disk ? MIN(here + incoming, (uint64_t)ks->disk_limit) : here + incoming) <= u->memory_max;
-}
-
-/* Two copies of what cannot go to disk may exceed maxmemory, as all data does without a disk. */
-static bool disk_overflows(const struct keyspace *ks) {
-    return disk_is_exhausted(ks) && ks->disk->is_full;
-}
-
-/* Within a site, less than half of the primary's data arrives. Between sites it may be more, and values may
- * be unable to go to a disk, so there the memory is watched. */
-static bool difference_fits(struct uplink *u) {
-    const struct keyspace *ks = u->parts.keyspace;
-    if (u->memory_checked) return true;
-    u->memory_checked = !u->far.is_far && ks->disk == NULL;
-    return !disk_overflows(ks) && machine_has_room(u, rdb_receiver_used_mem(u->transfer.receiver) / 2);
-}
-
 /* Half merged data must not outlast the link, so a change of role waits for the rest of the merge. */
 static void end_catch_up(struct uplink *u) {
     if (uplink_is_merging(u)) {
@@ -294,74 +262,19 @@ static void reject_snapshot(struct uplink *u) {
     uplink_reject(u);
 }
 
-/* With `acks`, writes may be only here and in the primary's memory. A failing save does not stop the sync,
- * which may be what repairs the cause. */
-static bool has_unsaved_acks(const struct uplink *u) {
-    const struct persist *p = u->parts.persist;
-    uint64_t offset;
-    return u->parts.membership->acks && u->parts.conf->read_only && u->parts.keyspace->dirty &&
-           p->conf.save.count && p->stats.last_ok && !u->parts.durable(u->parts.owner, &offset);
-}
-
-/* A drop would abort a snapshot, and leave a rewrite of the append-only file without data. */
-static bool is_saving_old_data(const struct uplink *u) {
-    const struct persist *p = u->parts.persist;
-    return u->discarded.wanted || p->snapshot || p->wanted || (p->held & PERSIST_REWRITE);
-}
-
-/* Drops the old data if it does not fit into memory beside the new, or if repl-diskless-load says so. The
- * files keep the old data until a full sync succeeds. A replica with maxdisk cannot tell in
- * advance which values can go to disk, so it keeps the old data until memory and disk are both full. */
-static void check_memory(struct uplink *u) {
-    const struct uplink_parts *parts = &u->parts;
-    uint64_t incoming = rdb_receiver_used_mem(u->transfer.receiver),
-             here = (uint64_t)parts->keyspace->account->used;
-    if (u->memory_checked || rdb_receiver_keys(u->transfer.receiver) == 0) return;
-    bool is_exhausted = disk_overflows(parts->keyspace);
-    bool fits = !is_exhausted && machine_has_room(u, incoming);
-    u->memory_checked = parts->keyspace->disk == NULL;
-    if (keyspace_count(parts->keyspace) == 0 || (fits && parts->conf->load_mode != REPL_LOAD_FLUSH)) return;
-    if (has_unsaved_acks(u) && parts->persist->snapshot == NULL) persist_save_soon(parts->persist);
-    if (is_saving_old_data(u)) {
-        u->awaits_save = true;
-        u->memory_checked = false;
-        u->memory_max = 0;
-        return;
-    }
-    if (fits)
-        log_notice(parts->log,
-                   "The old data is dropped before the new is loaded, as repl-diskless-load says");
-    else if (is_exhausted)
-        log_warning(parts->log,
-                    "The master's data does not fit into maxmemory and maxdisk beside what is served: "
-                    "the old data is dropped now, and clients wait for the new");
-    else
-        log_warning(
-            parts->log,
-            "The master's data (%llu MB) does not fit into memory beside what is served (%llu MB): the old "
-            "data is dropped now, and clients wait for the new",
-            (unsigned long long)(incoming >> 20), (unsigned long long)(here >> 20));
-    parts->persist->data_dropped = parts->persist->loading = true;
-    u->far.complete_until_ms = 0;
-    key_flush_all(parts->keyspace);
-    state_clear(parts->keyspace);
-    repl_stream_reset_id(parts->stream);
-    replicas_disconnect(parts->replicas);
-}
-
 static bool load(struct uplink *u, int64_t until_us) {
     enum transfer_state state;
     if (u->discarded.failing) {
         uplink_drop(u, "The full sync is given up, because the data that it would replace cannot be saved.");
         return false;
     }
-    if (u->awaits_save && is_saving_old_data(u)) return false;
+    if (u->awaits_save && uplink_is_saving_old_data(u)) return false;
     u->awaits_save = false;
     do {
         state = transfer_step(&u->transfer, io_now_refresh(u->parts.io));
     } while (state == TRANSFER_MORE && io_now_us(u->parts.io) < until_us);
-    if (u->merge == NULL && state != TRANSFER_FAILED) check_memory(u);
-    if (u->merge && rdb_receiver_keys(u->transfer.receiver) && !difference_fits(u)) {
+    if (u->merge == NULL && state != TRANSFER_FAILED) uplink_make_room(u);
+    if (u->merge && rdb_receiver_keys(u->transfer.receiver) && !uplink_difference_fits(u)) {
         give_up_catch_up(u, "the changed keys may not fit into memory beside the old ones");
         return false;
     }
@@ -402,7 +315,9 @@ static bool awaits_room(const struct uplink *u) {
 
 void uplink_load_turn(struct uplink *u, int64_t until_us) {
     if (u->queue && exceeds_sync_buffer(u)) return;
-    if (can_send_leaves(u))
+    if (uplink_reload_has_work(u))
+        uplink_reload_turn(u);
+    else if (can_send_leaves(u))
         send_leaves(u);
     else if (has_received_all(u))
         merge_snapshot(u, until_us);
@@ -411,10 +326,10 @@ void uplink_load_turn(struct uplink *u, int64_t until_us) {
 }
 
 bool uplink_load_has_work(const struct uplink *u) {
-    if (u->state != UPLINK_LOADING) return can_send_leaves(u);
+    if (u->state != UPLINK_LOADING) return can_send_leaves(u) || uplink_reload_has_work(u);
     if (has_received_all(u)) return merge_can_step(u->merge);
     if (awaits_room(u)) return false;
-    return u->discarded.failing || (u->awaits_save ? !is_saving_old_data(u) : u->load_has_work);
+    return u->discarded.failing || (u->awaits_save ? !uplink_is_saving_old_data(u) : u->load_has_work);
 }
 
 bool uplink_load_waits_locally(const struct uplink *u) {
@@ -423,7 +338,7 @@ bool uplink_load_waits_locally(const struct uplink *u) {
 
 void uplink_load_stop(struct uplink *u) {
     end_catch_up(u);
-    if (u->state == UPLINK_LOADING && uplink_has_data_only_in_files(u))
+    if (u->state == UPLINK_LOADING && u->reload == RELOAD_NONE && uplink_has_data_only_in_files(u))
         log_warning(u->parts.log, "%s", UPLINK_DROPPED_ADVICE);
     end_loading(u);
 }
