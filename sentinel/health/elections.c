@@ -17,7 +17,8 @@ static void check_possible_loss(const struct record_group *g, struct findings *o
                  : record_active_replicas(g) + 1 < g->member_count
                      ? "Several servers had crashed, and the main site's best copy was promoted. No standby "
                        "server had reported more."
-                     : "Several servers had crashed, and the best copy was promoted. It lacks only writes "
+                     : "Several servers had crashed or dropped their data, and the best copy was promoted. "
+                       "It lacks only writes "
                        "that are on none of the members' disks.");
 }
 

@@ -24,11 +24,12 @@ def spoil_saves(server, files):
     return lambda: (snapshot.rmdir(), aside.rename(snapshot), server.run("CONFIG", "SET", "save", "1 0"))
 
 
-def crash_after_the_drop(primary, replica):
+def crash_after_the_drop(primary, replica, order=("VERIFY", "RESYNC")):
+    drops = replica.log().count("old data is dropped")
     replica.run("CONFIG", "SET", "repl-diskless-load", "flushdb")
     primary.run("CONFIG", "SET", "rdb-key-save-delay", 100000)
-    replica.run("VERIFY", "RESYNC")
-    wait_until(lambda: "old data is dropped" in replica.log(), "the replica has dropped its data")
+    replica.run(*order)
+    wait_until(lambda: replica.log().count("old data is dropped") > drops, "the replica has dropped its data")
     primary.kill()
     wait_until(lambda: not replica.info("replication")["master_sync_in_progress"], "the sync has failed")
 
@@ -47,6 +48,46 @@ def test_two_copies_of_the_keys_may_exceed_maxmemory(sandbox):
     wait_until_caught_up(primary, replica)
     assert "old data is dropped" not in replica.log()
     assert replica.run("DEBUG", "DIGEST") == primary.run("DEBUG", "DIGEST")
+
+
+@pytest.mark.parametrize("moment", ["during the sync", "after it"])
+@pytest.mark.parametrize("policy, name_bytes, value_bytes", [("allkeys-lru", 300, 500), ("noeviction", 300, 500), ("volatile-lru", 8, 1500)])
+def test_the_second_copy_costs_a_promoted_replica_no_key(sandbox, moment, policy, name_bytes, value_bytes):
+    primary, replica = (sandbox.server(*OPTIONS, "--maxmemory-policy", policy) for _ in range(2))
+    for server in primary, replica:
+        for _ in range(160):
+            pipeline = server.client().pipeline(transaction=False)
+            for _ in range(100):
+                pipeline.set(os.urandom(name_bytes), os.urandom(value_bytes), ex=100000)
+            pipeline.execute()
+    client = replica.client()
+    client.replicaof(primary.host, primary.port)
+    wait_until(lambda: replica.follows(primary) or (moment != "after it" and client.info("memory")["used_memory"] > 15 << 20), moment)
+    assert client.pipeline(transaction=False).replicaof("no", "one").set("first", "write").execute()
+    fill_beyond_memory(client, 1)
+    assert client.dbsize() == 16051
+
+
+@pytest.mark.parametrize("files", CURRENT)
+@pytest.mark.parametrize("past", ["a primary", "a stop", "a crash", "another failed sync"])
+def test_the_files_are_loaded_again_after_any_past(sandbox, files, past):
+    primary, replica = sandbox.server(*OPTIONS, "--save", "3600 1"), sandbox.server(*OPTIONS, *FILES[files], "--appendfsync", "always")
+    fill_beyond_memory(primary.client(), 12)
+    primary.run("SAVE")
+    if past != "a primary":
+        replica.follow(primary)
+        wait_for_aof(replica)
+        replica.run("REPLICAOF", "NO", "ONE")
+    values = fill_beyond_memory(replica.client(), 2)
+    if past in ("a stop", "a crash"):
+        replica.run("SAVE")
+        (replica.stop if past == "a stop" else replica.kill)()
+        replica.start()
+    for _ in range(2 if past == "another failed sync" else 1):
+        crash_after_the_drop(primary, replica, ("REPLICAOF", primary.host, primary.port))
+        wait_until(lambda: succeeds(replica.run, "REPLICAOF", "NO", "ONE"), "it has loaded its files")
+        assert_values(replica.client(), values)
+        primary.start()
 
 
 @pytest.mark.parametrize("files", FILES)

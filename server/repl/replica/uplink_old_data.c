@@ -6,6 +6,7 @@
  *
  * The stream keeps its id and offset meanwhile. If the files are older than that, the data stays dropped
  * until a sync succeeds, because only a start can go back in the stream. */
+#include "common/record/record.h"
 #include "common/service/limits.h"
 #include "server/keyspace/disk/room.h"
 #include "server/keyspace/reaper.h"
@@ -76,11 +77,16 @@ static void drop_old_data(struct uplink *u) {
     replicas_disconnect(parts->replicas);
 }
 
+static bool is_cache(const struct uplink *u) {
+    const struct repl_membership *m = u->parts.membership;
+    const struct record_group *group = repl_is_managed(m) ? m->group_of(m->owner) : NULL;
+    return evict_takes_any_key(u->parts.keyspace) && !(group && record_election_acks(group));
+}
+
 /* Data that no file has is worth the machine's memory, unless it is a cache. */
 static bool may_overflow_into_memory(const struct uplink *u, uint64_t incoming) {
     const struct keyspace *ks = u->parts.keyspace;
-    return !files_are_current(u) && !evict_takes_any_key(ks) &&
-           (uint64_t)ks->account->used + incoming <= u->memory_max;
+    return !files_are_current(u) && !is_cache(u) && (uint64_t)ks->account->used + incoming <= u->memory_max;
 }
 
 /* A replica with maxdisk cannot tell in advance which values can go to disk, so it checks again and again. */
