@@ -35,6 +35,7 @@ void disk_watch_memory(struct disk_watch *w, const struct disk *d, struct budget
     const struct keyspace *ks = d->keyspace;
     struct round r = {.disk = d};
     bool goes_on;
+    if (ks->shadow) return; /* the second copy and the buffers of a full sync do not stay */
     do {
         r.db = stored_database(ks, w->at.position);
         goes_on = stored_scan(ks, &w->at, visit, &r);
