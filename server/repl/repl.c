@@ -625,6 +625,8 @@ static void propagate(void *self, struct loop *loop) {
     struct repl *r = self;
     /* A later ACK would look like recent progress, for which the primary's transactions wait. */
     if (unlikely(*loop->saving || r->parts.keyspace->paused)) uplink_ack_progress(&r->uplink);
+    if (unlikely(*loop->saving) && r->uplink.merge)
+        merge_abort_walk(r->uplink.merge, "the server shuts down");
     repl_propagate(r);
 }
 

@@ -388,7 +388,7 @@ static void begin(struct aof *a) {
 }
 
 static bool may_begin(struct aof *a) {
-    if (a->parts.persist->data_dropped) return false;
+    if (a->parts.persist->data_dropped || a->parts.persist->wanted == PERSIST_SHUTDOWN) return false;
     if (a->parts.keyspace->walk || a->history || io_now_us(a->parts.io) < a->rewrite_retry_us) return false;
     if (a->parts.persist->held & PERSIST_MERGE) return false; /* the data is half merged */
     if (a->state == AOF_OFF) return true;

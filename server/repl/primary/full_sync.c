@@ -122,10 +122,6 @@ static void disconnect(struct full_sync *f, struct replica *replica, void *arg) 
     session_close(replica->session, false);
 }
 
-static void disconnect_if_far(struct full_sync *f, struct replica *replica, void *arg) {
-    if (replica->far) disconnect(f, replica, arg);
-}
-
 static void set_online(struct full_sync *f, struct replica *replica) {
     char name[IO_ADDR_TEXT_MAX + 16];
     replica->state = REPLICA_ONLINE;
@@ -373,7 +369,7 @@ void full_sync_turn(struct full_sync *f) {
         const char *reason = persist_must_end(f->parts.persist);
         if (f->is_part && part_is_too_slow(f))
             reason = "the proxy's client reads too slowly for snapshot-buffer-max";
-        if (f->parts.persist->wanted == PERSIST_SHUTDOWN) each(f, REPLICA_SYNCING, disconnect_if_far, NULL);
+        if (f->parts.persist->wanted == PERSIST_SHUTDOWN) each(f, REPLICA_SYNCING, disconnect, NULL);
         if (count_in(f, REPLICA_SYNCING) == 0 && !f->aborted) {
             log_notice(f->parts.log, "Full sync: the last replica dropped, aborting the snapshot.");
             abort_sync(f, "no replica waits for it any more");

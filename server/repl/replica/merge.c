@@ -68,10 +68,14 @@ struct merge *merge_create(struct persist *persist, uint64_t seed, uint32_t leaf
     return m;
 }
 
+void merge_abort_walk(struct merge *m, const char *reason) {
+    digester_abort(&m->digester, m->persist->keyspace, reason);
+}
+
 void merge_destroy(struct merge **merge) {
     struct merge *m = *merge;
     must(!merge_is_changing(m));
-    digester_abort(&m->digester, m->persist->keyspace, "the catch-up has ended");
+    merge_abort_walk(m, "the catch-up has ended");
     if (m->shadow) shadow_discard(&m->shadow);
     mem_free(m->leaves);
     buf_deinit(&m->selected);

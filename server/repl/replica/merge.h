@@ -18,6 +18,8 @@ enum merge_progress {
 struct merge *merge_create(struct persist *persist, uint64_t seed, uint32_t leaf_count);
 /* Not while merge_is_changing. */
 void merge_destroy(struct merge **m);
+/* Makes the catch-up fail if it is hashing keys, so that a snapshot can begin. */
+void merge_abort_walk(struct merge *m, const char *reason);
 /* Hashes the data. Afterwards each call with MERGE_MORE gives the next value of REPLCONF LEAVES (borrowed).
  */
 enum merge_progress merge_next_leaves(struct merge *m, struct slice *leaves);
