@@ -174,6 +174,8 @@ struct exec_verdict exec_hold_writes(void *owner, struct call *call);
 /* For an `admit`: holds a write if `holds` selects one of its keys. */
 typedef bool exec_key_test(void *owner, const struct database *db, struct slice key);
 struct exec_verdict exec_hold_writes_to(const struct call *call, exec_key_test *holds, void *owner);
+/* For an `admit`: holds what CLIENT PAUSE WRITE holds. */
+struct exec_verdict exec_hold_possible_writes(struct call *call);
 /* For an `admit`: holds any command that `holds` selects, and an EXEC for its commands or watched keys. */
 typedef bool exec_command_test(void *owner, const struct database *db, const struct command_spec *spec,
                                const struct slice *argv, int argc);

@@ -15,11 +15,18 @@ static bool is_paused(void *owner) {
     return exec_is_paused(owner);
 }
 
-static struct exec_verdict admit(void *owner, struct call *call) {
-    const struct exec *x = owner;
+static struct exec_verdict hold(struct call *call, bool all) {
     if (call_is_never_held(call) || waits_for_no_key(call)) return EXEC_PASS;
-    bool held = x->pause.all || (call->command_flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE));
+    bool held = all || (call->command_flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE));
     return held ? EXEC_HOLD : EXEC_PASS;
+}
+
+static struct exec_verdict admit(void *owner, struct call *call) {
+    return hold(call, ((const struct exec *)owner)->pause.all);
+}
+
+struct exec_verdict exec_hold_possible_writes(struct call *call) {
+    return hold(call, false);
 }
 
 void pause_add_hook(struct exec *x) {

@@ -133,9 +133,9 @@ static void track_replica_progress(struct guard *g) {
     /* A snapshot has all that this server ever acknowledged, which is what a fence quorum needs. Readers and
      * other failovers also expect the writes that arrived with the snapshot. */
     bool catches_up = uplink_caught_up(u) && g->caught_up_epoch != (int64_t)u->epoch;
-    if (catches_up && g->group && record_fence_quorum(g->group)) g->data_complete = true;
-    if (catches_up && uplink_shown_state(u) == UPLINK_UP) {
+    if (catches_up && (uplink_is_in_sync(u) || (g->group && record_fence_quorum(g->group))))
         g->data_complete = true;
+    if (catches_up && uplink_shown_state(u) == UPLINK_UP) {
         g->caught_up_epoch = (int64_t)u->epoch;
         g->replaced_us = 0;
         if (guard_state_withholds_replies(g->state)) guard_fail_withheld_replies(g);

@@ -260,7 +260,7 @@ static struct exec_verdict check_read_only(void *owner, struct call *call) {
 
 static bool is_stale(void *owner) {
     const struct repl *r = owner;
-    return repl_is_replica(r) && !r->conf.serves_stale && uplink_shown_state(&r->uplink) != UPLINK_UP;
+    return repl_is_replica(r) && !r->conf.serves_stale && !uplink_is_in_sync(&r->uplink);
 }
 
 static struct exec_verdict check_stale(void *owner, struct call *call) {

@@ -5,8 +5,8 @@ import shutil
 
 import pytest
 import redis
-from lib import GROUP, Deployment, wait_until
-from lib.disk_states import SMALL_DISK, assert_values, container_of, fill_beyond_memory
+from lib import GROUP, Deployment, ReplyError, succeeds, wait_until
+from lib.disk_states import SMALL_DISK, assert_values, container_of, fail_writes, fill_beyond_memory
 from lib.repair import wait_until_caught_up
 
 MB = 1 << 20
@@ -154,6 +154,48 @@ def test_maxdisk_can_only_grow_meanwhile(sandbox, is_interrupted):
     sync.hurry()
     sync.assert_complete()
     sync.replica.run("CONFIG", "SET", "maxdisk", "100mb")
+
+
+def test_the_last_snapshot_does_not_wait_for_a_sync(sandbox):
+    primary = sandbox.server(*SMALL_DISK, "--maxdisk", "200mb", "--save", "3600 1", "--shutdown-timeout", 0, "--repl-timeout", 1000)
+    values = fill_beyond_memory(primary.client(), 80)
+    replica = primary.connect()
+    replica.run("REPLCONF", "capa", "eof", "no-delay", 1)
+    replica.send("PSYNC", "?", -1)
+    assert b"FULLRESYNC" in replica.file.read(MB)
+    primary.stop()
+    assert_values(primary.start().client(), values)
+
+
+@pytest.mark.parametrize("rewrite", ["ends first", "is slow", "fails"])
+@pytest.mark.parametrize("command", [("SET", "last", "write"), ("EVAL", "return redis.call('set', 'last', 'write')", 0)], ids=["set", "script"])
+def test_appendfsync_always_holds_after_a_sync(sandbox, rewrite, command):
+    sync = Sync(sandbox, "--appendonly", "yes", "--appendfsync", "always")
+    replica, writer = sync.replica, sync.replica.connect()
+    wait_until(lambda: not sync.field("aof_rewrite_in_progress"), "the empty AOF is complete")
+    replica.run("CONFIG", "SET", "rdb-key-save-delay", 100000)
+    sync.hurry()
+    sync.wait_for_log("Finished with success")
+    assert sync.field("master_link_status") == "down"
+    if rewrite == "ends first":
+        replica.run("CONFIG", "SET", "rdb-key-save-delay", 0)
+        wait_until(lambda: replica.follows(sync.primary), "the sync has ended")
+    replica.run("REPLICAOF", "NO", "ONE")
+    sync.primary.kill()
+    writer.send(*command)
+    if rewrite != "ends first":
+        wait_until(lambda: sync.field("blocked_clients"), "the write waits")
+    mend = fail_writes(replica) if rewrite == "fails" else None
+    replica.run("CONFIG", "SET", "rdb-key-save-delay", 0)
+    if mend:
+        with pytest.raises(ReplyError, match="^MISCONF"):
+            writer.read()
+        mend()
+        wait_until(lambda: succeeds(replica.run, "SET", "last", "write"), "a rewrite has succeeded")
+    else:
+        assert writer.read() == b"OK"
+    replica.kill()
+    assert_values(replica.start().client(), sync.values | {"last": b"write"})
 
 
 def resync_until_the_writes(primary, replica, restarts):

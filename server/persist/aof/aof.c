@@ -5,7 +5,8 @@
  *      a sync failed:                 ON, published ──► ON, not published ──(the same)──► published
  *
  * Not published means that the files do not make up what is in memory. Once promises were made (the gate is
- * suspended then), writes are refused until they do; before, clients are served as without the file. */
+ * suspended then), writes are refused until they do; before, clients are served as without the file.
+ * After a full sync, `appendfsync always` still holds: a primary's writes wait for the new files. */
 #include "server/persist/aof/aof.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
@@ -126,11 +127,16 @@ static bool is_failing(const struct aof *a) {
     return a->journal.error != 0 || gate_of(a)->suspended;
 }
 
+void aof_note_base_failure(struct aof *a) {
+    if (a->state == AOF_ON && a->new_base == BASE_OWED) a->new_base = BASE_FAILED;
+}
+
 void aof_suspend(struct aof *a, const char *what, int error) {
     snprintf(a->error, sizeof(a->error), "MISCONF Errors writing to the AOF file: %s", strerror(error));
     if (a->stats.last_write_ok)
         log_warning(a->parts.log, "Error %s the append only file: %s", what, strerror(error));
     a->stats.last_write_ok = false;
+    aof_note_base_failure(a);
     if (!gate_of(a)->promised || gate_of(a)->suspended) return;
     struct buf text = {0};
     buf_printf(&text, "%s, applied in memory, not durable", a->error);
@@ -157,6 +163,7 @@ void aof_unpublish(struct aof *a) {
 void aof_promise(struct aof *a) {
     if (!aof_is_sound(a) || a->state != AOF_ON) return;
     a->published = a->parts.persist->origin.journaled = true;
+    a->new_base = BASE_NOT_OWED;
     commit_gate_promise(gate_of(a), true);
     if (a->journal.error == 0) resume(a);
 }
@@ -231,23 +238,44 @@ static void look_at_backlog(struct aof *a) {
     if (!stands_still(a)) io_timer_set(a->parts.io, &a->still, still_from_us(a));
 }
 
+static bool owes_base(const struct aof *a) {
+    return unlikely(a->new_base != BASE_NOT_OWED) && a->conf.fsync == JOURNAL_SYNC_ALWAYS;
+}
+
+bool aof_awaits_base(const struct aof *a) {
+    return owes_base(a) && a->new_base == BASE_OWED;
+}
+
+static bool base_has_failed(const struct aof *a) {
+    return owes_base(a) && !aof_awaits_base(a) && !a->parts.keyspace->follows;
+}
+
 static bool hold_is_active(void *owner) {
     const struct aof *a = owner;
-    return (is_behind(a) && !stands_still(a)) ||
+    return (is_behind(a) && !stands_still(a)) || (aof_awaits_base(a) && !a->parts.keyspace->follows) ||
            (unlikely(a->backup != NULL) && aof_backup_is_behind(a->backup));
+}
+
+/* Backpressure may let scripts and writes without keys pass, but a promise may not. */
+static struct exec_verdict hold_check(void *owner, struct call *call) {
+    const struct aof *a = owner;
+    if (!aof_awaits_base(a) || a->parts.keyspace->follows) return exec_hold_writes(owner, call);
+    return exec_hold_possible_writes(call);
 }
 
 /* --- the gate: no writes while they cannot be kept --- */
 
 static bool gate_active(void *owner) {
     const struct aof *a = owner;
-    return a->state == AOF_ON && (is_failing(a) || (is_behind(a) && stands_still(a)));
+    return a->state == AOF_ON && (is_failing(a) || base_has_failed(a) || (is_behind(a) && stands_still(a)));
 }
 
 static struct exec_verdict gate_check(void *owner, struct call *call) {
     struct aof *a = owner;
     if (!(call->command_flags & COMMAND_WRITE) && call->spec->id != CMD_PING) return EXEC_PASS;
     if (is_failing(a)) return exec_refusal(a->error);
+    if (base_has_failed(a))
+        return exec_refusal("MISCONF The AOF could not be rewritten after the full sync. See the log");
     return exec_refusal("MISCONF The disk of the AOF file stands still, and too much waits for it");
 }
 
@@ -272,7 +300,7 @@ void aof_init(struct aof *a, const struct aof_parts *parts) {
     aof_apply_policy(a);
     exec_add_hook(parts->exec, &(struct exec_hook){HOOK_AOF_FAILING, a, gate_active, .admit = gate_check});
     exec_add_hook(parts->exec,
-                  &(struct exec_hook){HOOK_AOF_BACKPRESSURE, a, hold_is_active, .admit = exec_hold_writes});
+                  &(struct exec_hook){HOOK_AOF_BACKPRESSURE, a, hold_is_active, .admit = hold_check});
     io_timer_init(&a->still, on_still);
 }
 
@@ -586,12 +614,14 @@ void aof_begin_anew(struct aof *a) {
     listen(a, false); /* what is written now belongs to no file that there is */
     a->state = AOF_STOPPING;
     a->on_wanted = true;
+    a->new_base = BASE_OWED;
 }
 
 bool aof_apply_appendonly(void *owner, struct conf_error *err) {
     struct aof *a = owner;
     if (a->parts.io == NULL) return true;
     a->on_wanted = false;
+    if (!a->conf.appendonly) a->new_base = BASE_NOT_OWED;
     if (a->conf.appendonly == (a->state == AOF_ON)) return true;
     if (!a->conf.appendonly && exec_durability(a->parts.exec)->active >> PROMISE_SYNCED & 1)
         return conf_fail(err,

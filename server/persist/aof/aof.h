@@ -120,6 +120,7 @@ struct aof {
     bool rewrite_wanted;      /* as soon as nothing is in its way */
     int64_t rewrite_retry_us; /* not before that */
     int64_t rewrite_failed_us;
+    enum { BASE_NOT_OWED, BASE_OWED, BASE_FAILED } new_base; /* for the data that a full sync has brought */
     bool rewrite_limit_told;
     char error[256];                /* what refused writes are told */
     bool was_found;                 /* at the start, whether it was loaded or not */
@@ -154,6 +155,8 @@ static inline bool aof_is_loading(const struct aof *a) {
 /* Whether the configured persistence has a file: the append-only file, or else that of the save points. */
 bool aof_or_snapshot_exists(const struct aof *a);
 bool aof_has_all_writes(const struct aof *a); /* once its buffer is written */
+/* Whether `appendfsync always` has to wait for the rewrite after a full sync, which has not failed. */
+bool aof_awaits_base(const struct aof *a);
 /* Begins to replace the data with that of the files. A failure ends the server. */
 void aof_load_again(struct aof *a);
 

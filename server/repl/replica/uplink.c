@@ -350,7 +350,7 @@ void uplink_cron(struct uplink *u) {
 /* --- queries --- */
 
 uint64_t uplink_sync_waiting_bytes(const struct uplink *u) {
-    if (u->queue == NULL && uplink_shown_state(u) != UPLINK_LOADING) return 0;
+    if (u->queue == NULL && (uplink_is_in_sync(u) || uplink_shown_state(u) != UPLINK_LOADING)) return 0;
     return uplink_received_offset(u) - (u->state == UPLINK_UP ? u->parts.stream->applied : u->offset);
 }
 

@@ -171,9 +171,14 @@ static inline bool uplink_awaits_sync_data(const struct uplink *u) {
 }
 /* All bytes of the stream that a full sync has delayed, and that are not applied yet. */
 uint64_t uplink_sync_waiting_bytes(const struct uplink *u);
-/* For users, a full sync lasts until the writes that arrived with its snapshot are applied. */
+/* Whether the link is up, and the writes that arrived with the latest snapshot are applied. */
+static inline bool uplink_is_in_sync(const struct uplink *u) {
+    return u->state == UPLINK_UP && u->parts.stream->applied >= u->sync_end;
+}
+/* For users, a full sync lasts until then, and until a promoted replica could take writes at once. */
 static inline enum uplink_state uplink_shown_state(const struct uplink *u) {
-    return u->state == UPLINK_UP && u->parts.stream->applied < u->sync_end ? UPLINK_LOADING : u->state;
+    if (u->state != UPLINK_UP) return u->state;
+    return uplink_is_in_sync(u) && !aof_awaits_base(u->parts.aof) ? UPLINK_UP : UPLINK_LOADING;
 }
 /* After a full sync has dropped the old data, a promotion would overwrite the files with nothing. */
 static inline bool uplink_has_data_only_in_files(const struct uplink *u) {
