@@ -231,7 +231,9 @@ def test_a_primary_saves_a_snapshot_if_a_replica_keeps_no_log(sandbox, released)
     expected, before = values(deployment), saves(deployment)
     move(deployment)
     assert saves(deployment)[:3] == [*before[:2], before[2] + 1]
-    deployment.primary("two").program = released / "torc-server"
+    primary = deployment.primary("two")
+    wait_until(lambda: "move-logs" not in (primary.folder / "torc.guard").read_text(), "it has stored that it needs no log")
+    primary.program = released / "torc-server"
     crash(deployment, deployment.groups["two"])
     assert values(deployment) == expected
 
