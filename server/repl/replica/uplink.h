@@ -121,7 +121,8 @@ struct uplink {
     bool sync_overflowed;    /* the last full sync could not buffer the new writes */
     bool resync_wanted;  /* VERIFY RESYNC: the link asks for no partial resync until the data was replaced */
     uint64_t memory_max; /* what this process may use during the sync; 0: not looked up yet */
-    bool has_tried_saving; /* the old data, in this attempt */
+    bool exceeds_maxmemory; /* this attempt keeps the old data although the disk is full */
+    bool has_tried_saving;  /* the old data, in this attempt */
     /* Of dropped data, from the files. No further attempt begins before it has ended. */
     enum { RELOAD_NONE, RELOAD_POSSIBLE, RELOAD_RUNNING } reload;
     size_t dropped_keys;

@@ -97,7 +97,8 @@ void uplink_make_room(struct uplink *u) {
     if (u->memory_checked || rdb_receiver_keys(u->transfer.receiver) == 0) return;
     bool fits_machine = machine_has_room(u, incoming), flushes = parts->conf->load_mode == REPL_LOAD_FLUSH;
     u->memory_checked = ks->disk == NULL;
-    if (keyspace_count(ks) == 0 || (fits_machine && !disk_overflows(ks) && !flushes)) return;
+    bool fits = fits_machine && (u->exceeds_maxmemory || !disk_overflows(ks));
+    if (keyspace_count(ks) == 0 || (fits && !flushes)) return;
     save_old_data(u);
     if (uplink_is_saving_old_data(u)) {
         u->awaits_save = true;
@@ -105,7 +106,6 @@ void uplink_make_room(struct uplink *u) {
         if (ks->disk == NULL) u->memory_max = 0;
         return;
     }
-    u->memory_checked = true;
     if (flushes) {
         log_notice(parts->log,
                    "The old data is dropped before the new is loaded, as repl-diskless-load says");
@@ -120,6 +120,7 @@ void uplink_make_room(struct uplink *u) {
             parts->log,
             "The master's data does not fit into maxdisk beside what is served, and no file "
             "has the old data. Memory grows beyond maxmemory until the full sync ends. Raise maxdisk");
+        u->exceeds_maxmemory = true;
         return;
     } else {
         log_warning(parts->log,
