@@ -1,6 +1,6 @@
 /* Decides whether a failover must leave the group without a primary, because its best candidate lacks
  * writes that are in another member's files, or were in files that are lost. Only that member's return, or a
- * forced failover, ends a hold. A crash by itself never causes one. */
+ * forced failover, ends a hold. A crash causes one only while a replica has dropped its data. */
 #ifndef TORC_SENTINEL_FAILOVER_HOLD_H
 #define TORC_SENTINEL_FAILOVER_HOLD_H
 

@@ -122,8 +122,8 @@ struct uplink {
     bool resync_wanted;  /* VERIFY RESYNC: the link asks for no partial resync until the data was replaced */
     uint64_t memory_max; /* what this process may use during the sync; 0: not looked up yet */
     bool exceeds_maxmemory; /* this attempt keeps the old data although the disk is full */
-    bool has_tried_saving;  /* the old data, in this attempt */
-    /* Of dropped data, from the files. No further attempt begins before it has ended. */
+    bool has_tried_saving;  /* this attempt has tried to save the old data */
+    /* The load of dropped data from the files. The next attempt to sync waits for that load. */
     enum { RELOAD_NONE, RELOAD_POSSIBLE, RELOAD_RUNNING } reload;
     size_t dropped_keys;
     struct uplink_stats stats;
@@ -176,7 +176,7 @@ uint64_t uplink_sync_waiting_bytes(const struct uplink *u);
 static inline bool uplink_is_in_sync(const struct uplink *u) {
     return u->state == UPLINK_UP && u->parts.stream->applied >= u->sync_end;
 }
-/* For users, a full sync lasts until then, and until a promoted replica could take writes at once. */
+/* For users, a full sync includes those writes, and with `appendfsync always` the rewrite of the AOF. */
 static inline enum uplink_state uplink_shown_state(const struct uplink *u) {
     if (u->state != UPLINK_UP) return u->state;
     return uplink_is_in_sync(u) && !aof_awaits_base(u->parts.aof) ? UPLINK_UP : UPLINK_LOADING;

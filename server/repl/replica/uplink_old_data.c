@@ -58,7 +58,7 @@ bool uplink_is_saving_old_data(const struct uplink *u) {
     return u->discarded.wanted || p->snapshot || p->wanted || (p->held & PERSIST_REWRITE);
 }
 
-/* A sync tries only once, because it may be what repairs the cause of a failure. */
+/* A failed save is not repeated: the cause may be a damaged value, which only the sync repairs. */
 static void save_old_data(struct uplink *u) {
     if (u->has_tried_saving || uplink_is_saving_old_data(u)) return;
     u->has_tried_saving = true;
@@ -83,7 +83,7 @@ static bool is_cache(const struct uplink *u) {
     return evict_takes_any_key(u->parts.keyspace) && !(group && record_election_acks(group));
 }
 
-/* Data that no file has is worth the machine's memory, unless it is a cache. */
+/* Only a cache drops unsaved data while the machine has memory for both copies. */
 static bool may_overflow_into_memory(const struct uplink *u, uint64_t incoming) {
     const struct keyspace *ks = u->parts.keyspace;
     return !files_are_current(u) && !is_cache(u) && (uint64_t)ks->account->used + incoming <= u->memory_max;
