@@ -127,16 +127,12 @@ static bool is_failing(const struct aof *a) {
     return a->journal.error != 0 || gate_of(a)->suspended;
 }
 
-void aof_note_base_failure(struct aof *a) {
-    if (a->state == AOF_ON && a->new_base == BASE_OWED) a->new_base = BASE_FAILED;
-}
-
 void aof_suspend(struct aof *a, const char *what, int error) {
     snprintf(a->error, sizeof(a->error), "MISCONF Errors writing to the AOF file: %s", strerror(error));
     if (a->stats.last_write_ok)
         log_warning(a->parts.log, "Error %s the append only file: %s", what, strerror(error));
     a->stats.last_write_ok = false;
-    aof_note_base_failure(a);
+    if (a->state == AOF_ON && a->new_base == BASE_OWED) a->new_base = BASE_FAILED;
     if (!gate_of(a)->promised || gate_of(a)->suspended) return;
     struct buf text = {0};
     buf_printf(&text, "%s, applied in memory, not durable", a->error);

@@ -21,8 +21,7 @@ void aof_replace_file(struct aof *a, int fd);
 void aof_open_journal(struct aof *a, int64_t size);
 /* The files are this server's alone from now on. False: *why tells whose they are. */
 bool aof_lock(struct aof *a, struct buf *why);
-void aof_note_base_failure(struct aof *a); /* ends the wait for the rewrite after a full sync */
-bool aof_is_sound(const struct aof *a);    /* the journal has a file that it may go on with */
+bool aof_is_sound(const struct aof *a); /* the journal has a file that it may go on with */
 
 bool aof_lock_at_start(struct aof *a); /* false: logged */
 

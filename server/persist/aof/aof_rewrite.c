@@ -182,7 +182,6 @@ static void done(struct aof_rewrite *w) {
         a->stats.rewrite_failures++;
         a->rewrite_retry_us = now_us + RETRY_US;
         a->rewrite_failed_us = now_us;
-        if (w->error < 0) aof_note_base_failure(a);
         a->rewrite_limit_told = false;
         log_warning(a->parts.log, "Background AOF rewrite ended without a result: %s", w->aborted);
         if (w->anew && w->has_increment && w->error < 0)
