@@ -90,6 +90,57 @@ def test_the_files_are_loaded_again_after_any_past(sandbox, files, past):
         primary.start()
 
 
+def test_a_snapshot_with_an_expired_key_is_saved_again(sandbox):
+    primary, replica = sandbox.server(*OPTIONS), sandbox.server(*OPTIONS, *FILES["snapshot"])
+    _, values = (fill_beyond_memory(server.client(), 12) for server in (primary, replica))
+    replica.run("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+    replica.run("SET", "expired", 1, "PX", 5)
+    replica.stop()
+    assert replica.start().info("persistence")["rdb_last_load_keys_expired"] == 1
+    crash_after_the_drop(primary, replica, ("REPLICAOF", primary.host, primary.port))
+    wait_until(lambda: succeeds(replica.run, "REPLICAOF", "NO", "ONE"), "it has loaded its files")
+    assert_values(replica.client(), values)
+
+
+def test_the_drop_awaits_the_rewrite_after_the_last_sync(sandbox):
+    primary, replica = sandbox.server(*OPTIONS), sandbox.server(*OPTIONS, *FILES["aof"], "--rdb-key-save-delay", 7000)
+    values = fill_beyond_memory(primary.client(), 12)
+    replica.follow(primary)
+    crash_after_the_drop(primary, replica)
+    wait_until(lambda: succeeds(replica.run, "REPLICAOF", "NO", "ONE"), "it has loaded its files")
+    assert_values(replica.client(), values)
+
+
+def test_an_aof_whose_rewrite_fails_is_kept(sandbox):
+    primary, replica = sandbox.server(*OPTIONS), sandbox.server(*OPTIONS, *FILES["aof"], "--appendfsync", "always")
+    _, values = (fill_beyond_memory(server.client(), 12) for server in (primary, replica))
+    obstacle = replica.folder / "appendonlydir" / f"temp-rewriteaof-bg-{replica.info('server')['process_id']}.aof"
+    obstacle.mkdir()
+    replica.follow(primary)
+    crash_after_the_drop(primary, replica)
+    obstacle.rmdir()
+    with pytest.raises(redis.BusyLoadingError, match="restart this replica"):
+        replica.run("REPLICAOF", "NO", "ONE")
+    replica.stop()
+    assert_values(replica.start().client(), values)
+
+
+@pytest.mark.parametrize("files", ["snapshot", "older snapshot"])
+def test_a_long_save_does_not_hold_up_the_primary(sandbox, files):
+    primary, replica = sandbox.server(*OPTIONS, "--maxdisk", "100mb"), sandbox.server(*OPTIONS, *FILES[files], "--maxdisk", "100mb")
+    values, old = fill_beyond_memory(primary.client(), 60), fill_beyond_memory(replica.client(), 12)
+    spoil_saves(replica, files)
+    replica.run("CONFIG", "SET", "repl-diskless-load", "flushdb", "rdb-key-save-delay", 1000000)
+    replica.run("REPLICAOF", primary.host, primary.port)
+    wait_until(lambda: "begins again" in replica.log() and not primary.info("replication")["connected_slaves"], "the sync is postponed")
+    assert_values(replica.client(), old)
+    replica.run("CONFIG", "SET", "rdb-key-save-delay", 0)
+    wait_until_caught_up(primary, replica)
+    assert_values(replica.client(), values)
+    assert primary.info("stats")["sync_full"] == 2 and replica.log().count("old data is dropped") == 1
+    replica.kill()
+
+
 @pytest.mark.parametrize("files", FILES)
 @pytest.mark.parametrize("policy", ["noeviction", "allkeys-lru"])
 def test_a_full_disk_costs_only_data_that_is_saved_or_a_cache(sandbox, files, policy):

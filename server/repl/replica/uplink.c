@@ -33,7 +33,7 @@ void uplink_set_state(struct uplink *u, enum uplink_state state) {
     u->state = state;
     u->began_us = u->heard_us = io_now_us(u->parts.io);
     if (state != UPLINK_UP) return;
-    u->sync_overflowed = u->catch_up_failed = u->lacks_snapshot = false;
+    u->sync_overflowed = u->catch_up_failed = u->lacks_snapshot = u->is_postponed = false;
     if (u->stats.was_up) u->stats.down_us += u->began_us - u->down_since_us;
     u->stats.was_up = true;
 }
@@ -113,13 +113,17 @@ static void forget_rejection(struct uplink *u) {
     u->rejected_delay_us = u->paused_until_us = 0;
 }
 
+static bool sync_could_not_finish(const struct uplink *u) {
+    return u->discarded.failing || u->reload || (u->is_postponed && uplink_is_saving_old_data(u));
+}
+
 static void on_retry(struct io_timer *timer) {
     struct uplink *u = LIST_OWNER(timer, struct uplink, retry);
     if (u->state == UPLINK_HANDSHAKE && u->far.primary) uplink_ask_relay(u->connection);
     if (u->state != UPLINK_DOWN || u->host == NULL) return;
     if (io_now_us(u->parts.io) < u->paused_until_us)
         io_timer_set(u->parts.io, timer, u->paused_until_us);
-    else if (u->discarded.failing || u->reload) /* spare the primary a full sync that could not finish */
+    else if (sync_could_not_finish(u))
         io_timer_set(u->parts.io, timer, io_now_us(u->parts.io) + SECOND_US);
     else
         uplink_connect(u, u->host, u->port);
@@ -161,7 +165,7 @@ void uplink_follow(struct uplink *u, const char *host, int port, bool by_operato
 
 void uplink_leave(struct uplink *u) {
     forget_rejection(u);
-    u->resync_wanted = u->lacks_snapshot = false;
+    u->resync_wanted = u->lacks_snapshot = u->is_postponed = false;
     u->sync_end = 0;
     discarded_cancel(&u->discarded);
     uplink_disconnect(u);
@@ -322,6 +326,7 @@ static void keep_far_link_alive(struct uplink *u) {
 void uplink_cron(struct uplink *u) {
     discarded_cron(&u->discarded);
     if (u->queue) uplink_queue_cron(u);
+    uplink_old_data_cron(u);
     if (uplink_load_waits_locally(u)) u->heard_us = io_now_us(u->parts.io);
     int64_t quiet_us = io_now_us(u->parts.io) - u->heard_us;
     int64_t timeout_us = (int64_t)u->parts.conf->timeout_s * SECOND_US;

@@ -122,7 +122,9 @@ struct uplink {
     bool resync_wanted;  /* VERIFY RESYNC: the link asks for no partial resync until the data was replaced */
     uint64_t memory_max; /* what this process may use during the sync; 0: not looked up yet */
     bool exceeds_maxmemory; /* this attempt keeps the old data although the disk is full */
-    bool has_tried_saving;  /* this attempt has tried to save the old data */
+    bool has_tried_saving;  /* this attempt, or a postponed one, has tried to save the old data */
+    bool is_postponed;      /* an attempt of this sync has ended because that save took long */
+    int save_seconds;       /* for which this attempt has waited for the save */
     /* The load of dropped data from the files. The next attempt to sync waits for that load. */
     enum { RELOAD_NONE, RELOAD_POSSIBLE, RELOAD_RUNNING } reload;
     size_t dropped_keys;
@@ -183,7 +185,9 @@ static inline enum uplink_state uplink_shown_state(const struct uplink *u) {
 }
 /* After a full sync has dropped the old data, a promotion would overwrite the files with nothing. */
 static inline bool uplink_has_data_only_in_files(const struct uplink *u) {
-    return u->parts.persist->data_dropped && (u->reload || aof_or_snapshot_exists(u->parts.aof));
+    const struct aof *a = u->parts.aof;
+    return u->parts.persist->data_dropped &&
+           (u->reload || aof_or_snapshot_exists(a) || (a->conf.appendonly && a->manifest.base.name));
 }
 #define UPLINK_DROPPED_ADVICE                                                                                \
     "This replica has dropped its data for a full sync, and its files are older. If its primary does not "   \

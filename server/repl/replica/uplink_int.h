@@ -145,6 +145,7 @@ bool uplink_difference_fits(struct uplink *u); /* that of a catch-up, beside the
 /* Drops the old data if the new does not fit beside it, or sets `awaits_save` first. */
 void uplink_make_room(struct uplink *u);
 bool uplink_is_saving_old_data(const struct uplink *u);
+void uplink_old_data_cron(struct uplink *u);
 bool uplink_reload_has_work(const struct uplink *u);
 void uplink_reload_turn(struct uplink *u); /* only if it has work */
 /* The data in memory is served from now on, and replaces that of the files. */

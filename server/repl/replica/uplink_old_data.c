@@ -14,6 +14,8 @@
 #include "server/repl/replica/uplink_int.h"
 #include <sys/param.h>
 
+#define SAVE_SECONDS_MAX 5 /* for which a save may hold up the primary's snapshot */
+
 /* --- room for both --- */
 
 /* The first call of a sync asks whether `incoming` bytes will fit, of which a disk takes what exceeds
@@ -47,6 +49,7 @@ static bool files_are_current(const struct uplink *u) {
     if (!u->parts.conf->read_only || !aof_or_snapshot_exists(u->parts.aof)) return false;
     if (u->parts.aof->conf.appendonly) return aof_has_all_writes(u->parts.aof);
     const struct persist *p = u->parts.persist;
+    if (!p->begun && p->stats.keys_expired) return false; /* a replica would load those keys too */
     uint64_t offset = p->begun ? p->begun_offset : p->loaded.offset;
     return p->saved == p->begun && offset == u->parts.stream->applied && u->parts.keyspace->dirty == 0 &&
            persist_has_known_file(p);
@@ -55,7 +58,7 @@ static bool files_are_current(const struct uplink *u) {
 /* A drop would abort a snapshot, and leave a rewrite of the append-only file without data. */
 bool uplink_is_saving_old_data(const struct uplink *u) {
     const struct persist *p = u->parts.persist;
-    return u->discarded.wanted || p->snapshot || p->wanted || (p->held & PERSIST_REWRITE);
+    return u->discarded.wanted || p->snapshot || p->wanted || u->parts.aof->rewrite;
 }
 
 /* A failed save is not repeated: the cause may be a damaged value, which only the sync repairs. */
@@ -63,6 +66,15 @@ static void save_old_data(struct uplink *u) {
     if (u->has_tried_saving || uplink_is_saving_old_data(u)) return;
     u->has_tried_saving = true;
     if (!u->parts.aof->conf.appendonly && !files_are_current(u)) persist_save_soon(u->parts.persist);
+}
+
+/* Otherwise the primary would end the sync unnoticed, and the drop would be in vain. A sync is postponed only
+ * once, because saves that fail follow each other closely. */
+void uplink_old_data_cron(struct uplink *u) {
+    if (u->state != UPLINK_LOADING || !u->awaits_save || u->transfer.ended || u->is_postponed) return;
+    if (++u->save_seconds < MIN(SAVE_SECONDS_MAX, u->parts.conf->timeout_s / 2)) return;
+    u->is_postponed = true;
+    uplink_drop(u, "The old data has to make room for the full sync, which begins again when that is saved.");
 }
 
 static void drop_old_data(struct uplink *u) {
