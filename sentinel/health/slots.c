@@ -73,7 +73,8 @@ void check_group_slots(const struct health *h, const struct record_group *g, str
         findings_add(out, FINDING_NOT_SERVING, g->name,
                      "%s runs in cluster mode and has no slots, so it serves no key.", g->name);
         findings_fix(out, "Run 'torc-ctl slots %s 0-%d'.", g->name, SLOTS_COUNT - 1);
-    } else if (hidden.len && !slice_is(hidden, "0") && !record_is_moving(h->record, g->name)) {
+    } else if (hidden.len && !slice_is(hidden, "0") && !record_is_moving(h->record, g->name) &&
+               h->record->pin_change.stage == PIN_STAGE_NONE) {
         findings_add(out, FINDING_PROBLEM, g->name,
                      "%s holds %.*s keys in slots that it does not own, so clients cannot reach them.",
                      g->name, (int)hidden.len, hidden.ptr);
