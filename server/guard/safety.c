@@ -1,5 +1,6 @@
 /* Reads the acknowledgements of replicas and the positions of the journal (see safety.h). */
 #include "server/guard/safety.h"
+#include "server/keyspace/disk/disk.h"
 
 #define UNLINKED_US    2000000 /* since the last acknowledgement; replicas send one every second */
 #define QUORUM_LAG_MAX ((uint64_t)256 << 10) /* what a replica applies in a few milliseconds */
@@ -179,6 +180,12 @@ bool safety_ask(const struct guard *g, struct write_point point, enum safety_lev
 }
 
 /* --- what is behind --- */
+
+bool safety_snapshot_fails(const struct guard *g) {
+    const struct persist *p = g->parts.persist;
+    const struct disk *d = p->keyspace->disk;
+    return journal_of(g) == NULL && p->conf.save.count && (!p->stats.last_ok || (d && d->damaged.count));
+}
 
 static bool has_replica_in(const struct guard *g, enum replica_state state, bool counts_standby) {
     LIST_EACH(const struct replica, replica, &g->parts.repl->replicas.all, link) {

@@ -145,7 +145,11 @@ void pin_exports_begin(struct pin_exports *exports, const struct pin_survey *sur
 
 void pin_exports_reply(struct pin_exports *exports, struct call *call) {
     EXPORTS_FOR(x, exports) {
-        if (x->session != call->session || x->encoder.aborted) continue;
+        if (x->session != call->session) continue;
+        if (x->encoder.aborted) {
+            resp_errorf(call->reply, "ERR %s", x->encoder.abort_reason);
+            return;
+        }
         x->started = true;
         struct slice bytes = copy_queue_peek(&x->queue);
         bool has_more = copy_queue_bytes(&x->queue) > bytes.len || can_step(x);

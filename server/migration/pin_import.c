@@ -117,8 +117,10 @@ static bool takes_key(void *owner, const struct database *db, struct slice key) 
     return true;
 }
 
-static void check_size(struct pin_import *im) {
+static void check_target(struct pin_import *im) {
     struct memory_shortage lack;
+    if (im->expected_bytes && may_refuse(im) && safety_snapshot_fails(im->parts->guard))
+        fail(im, PIN_SNAPSHOT_FAILS);
     im->fits = puller_fits(im->parts, 0, im->expected_bytes, 0, &lack) || !may_refuse(im);
     if (im->fits) return;
     fail(im, "has not enough memory: the keys need about %s, and %s is free %s", lack.needed, lack.available,
@@ -143,7 +145,7 @@ static void check_source(struct source *s) {
 
 void pin_import_work(struct pin_import *im) {
     struct budget budget = budget_of(im->parts, PULLER_WORK_US);
-    if (!im->fits && im->sized == im->count) check_size(im);
+    if (!im->fits && im->sized == im->count) check_target(im);
     SOURCES_FOR(s, im) {
         if (im->failure[0]) return;
         if (may_apply(im))

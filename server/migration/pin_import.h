@@ -6,6 +6,8 @@
 
 #include "server/migration/pin_survey.h"
 
+#define PIN_SNAPSHOT_FAILS "cannot save a snapshot with the keys. Run 'torc-ctl check'"
+
 struct pin_import;
 
 /* `survey` is done. It is borrowed, and its list gets the names of the copies. Connections stay in `closing`

@@ -210,8 +210,9 @@ static const char *reason_to_wait(const struct pin_mover *m) {
     if (m->survey && !pin_survey_is_done(m->survey)) return "searches for the keys";
     if (mark->id != m->change.id) return "waits for transactions across shards";
     if (!mark->complete) return PIN_FETCHING_REASON;
-    return safety_ask(m->parts->guard, m->marked, SAFE_FROM_FAILOVER) ? "waits for its files"
-                                                                      : "waits for its replicas";
+    if (!safety_ask(m->parts->guard, m->marked, SAFE_FROM_FAILOVER)) return "waits for its replicas";
+    return safety_snapshot_fails(m->parts->guard) ? "waits for its files, and " PIN_SNAPSHOT_FAILS
+                                                  : "waits for its files";
 }
 
 struct pin_report pin_mover_report(const struct pin_mover *m) {

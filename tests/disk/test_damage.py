@@ -616,6 +616,23 @@ def test_a_move_whose_target_loses_a_value_leaves_the_keys_at_the_source(sandbox
     assert deployment.proxy.client().mget(values) == [each + b"more" for each in values.values()]
 
 
+@pytest.mark.parametrize("side, reason", [("target", "cannot save a snapshot"), ("source", "cannot be read from disk")])
+def test_a_pin_that_meets_damage_is_refused_and_says_why(sandbox, side, reason):
+    deployment = sharded(sandbox, 2, options=(*CLUSTER_MODE, *ALL_COLD, "--save", "3600 1"))
+    client, values = deployment.proxy.client(), {name(n): value(n) for n in range(100)}
+    client.mset(values)
+    target = group_of(deployment, "key:")
+    key = next(key for key in values if (group_of(deployment, key.decode()) == target) == (side == "target"))
+    server = deployment.primary(group_of(deployment, key.decode()))
+    damage(server, key)
+    assert_unreadable(server, key)
+    assert reason in deployment.ctl("--yes", "pin", "key:*").output
+    client.set(key, values[key])
+    wait_until(lambda: field(server, "disk_damaged_keys") == 0, "the damage is gone")
+    assert deployment.ctl("--yes", "pin", "key:*").status == 0
+    assert client.mget(values) == list(values.values())
+
+
 @pytest.mark.parametrize("way", ["SIGTERM", "SHUTDOWN"])
 def test_damage_prevents_a_stop_only_without_an_append_only_file(sandbox, way):
     server, = chain(sandbox, (*ALL_COLD, "--appendonly", "yes", "--save", "3600 1"))

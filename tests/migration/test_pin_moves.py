@@ -288,8 +288,9 @@ def test_a_target_that_restarts_without_its_copy_fetches_it_again(sandbox):
     snapshot.rename(aside)
     (snapshot / "obstacle").mkdir(parents=True)
     tool = spawn_pin(deployment)
-    wait_until(lambda: "waits for its files" in tool.log(), "the change waits for the target's snapshot")
+    wait_until(lambda: "cannot save a snapshot" in tool.log(), "the change waits for the target's snapshot")
     wait_until(lambda: "job:* has not ended: " in deployment.ctl("check").output, "check names the change")
+    assert "TRIMSLOTS" not in deployment.ctl("check").output
     assert stage_of(source) == "switch" and hidden_keys(source) > 0 and len(target.client().keys("job:*")) == len(JOBS)
     target.kill()
     (snapshot / "obstacle").rmdir()
