@@ -6,7 +6,8 @@
 
 #include "server/migration/pin_survey.h"
 
-#define PIN_SNAPSHOT_FAILS "cannot save a snapshot with the keys. Run 'torc-ctl check'"
+#define PIN_SNAPSHOT_FAILS                                                                                   \
+    "cannot save a snapshot with the keys. Run 'torc-ctl check', and BGSAVE after the repair"
 
 struct pin_import;
 
