@@ -126,11 +126,16 @@ def test_an_aof_whose_rewrite_fails_is_kept(sandbox):
 
 
 @pytest.mark.parametrize("files", ["snapshot", "older snapshot"])
-def test_a_long_save_does_not_hold_up_the_primary(sandbox, files):
+@pytest.mark.parametrize("is_saving", [False, True])
+def test_a_long_save_does_not_hold_up_the_primary(sandbox, files, is_saving):
     primary, replica = sandbox.server(*OPTIONS, "--maxdisk", "100mb"), sandbox.server(*OPTIONS, *FILES[files], "--maxdisk", "100mb")
     values, old = fill_beyond_memory(primary.client(), 60), fill_beyond_memory(replica.client(), 12)
     spoil_saves(replica, files)
     replica.run("CONFIG", "SET", "repl-diskless-load", "flushdb", "rdb-key-save-delay", 1000000)
+    if is_saving:
+        replica.run("CONFIG", "SET", "save", "1 1")
+        wait_until(lambda: replica.info("persistence")["rdb_bgsave_in_progress"], "a save point is reached")
+        replica.run("SET", "later", 1)
     replica.run("REPLICAOF", primary.host, primary.port)
     wait_until(lambda: "begins again" in replica.log() and not primary.info("replication")["connected_slaves"], "the sync is postponed")
     assert_values(replica.client(), old)

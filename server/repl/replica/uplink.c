@@ -113,17 +113,13 @@ static void forget_rejection(struct uplink *u) {
     u->rejected_delay_us = u->paused_until_us = 0;
 }
 
-static bool sync_could_not_finish(const struct uplink *u) {
-    return u->discarded.failing || u->reload || (u->is_postponed && uplink_is_saving_old_data(u));
-}
-
 static void on_retry(struct io_timer *timer) {
     struct uplink *u = LIST_OWNER(timer, struct uplink, retry);
     if (u->state == UPLINK_HANDSHAKE && u->far.primary) uplink_ask_relay(u->connection);
     if (u->state != UPLINK_DOWN || u->host == NULL) return;
     if (io_now_us(u->parts.io) < u->paused_until_us)
         io_timer_set(u->parts.io, timer, u->paused_until_us);
-    else if (sync_could_not_finish(u))
+    else if (u->discarded.failing || u->reload || u->retries_after_save) /* a sync could not finish */
         io_timer_set(u->parts.io, timer, io_now_us(u->parts.io) + SECOND_US);
     else
         uplink_connect(u, u->host, u->port);
@@ -152,6 +148,7 @@ void uplink_follow(struct uplink *u, const char *host, int port, bool by_operato
     /* The guard repeats its order with each record, which is no reason for another full sync. */
     if (!same || !repl_is_managed(u->parts.membership)) u->rejected_delay_us = u->paused_until_us = 0;
     uplink_disconnect(u);
+    if (!same) u->is_postponed = u->retries_after_save = false;
     if (!same) u->far.relay_after_us = u->far.relay_pause_us = 0;
     mem_free(u->host);
     u->host = copy;
@@ -165,7 +162,7 @@ void uplink_follow(struct uplink *u, const char *host, int port, bool by_operato
 
 void uplink_leave(struct uplink *u) {
     forget_rejection(u);
-    u->resync_wanted = u->lacks_snapshot = u->is_postponed = false;
+    u->resync_wanted = u->lacks_snapshot = false;
     u->sync_end = 0;
     discarded_cancel(&u->discarded);
     uplink_disconnect(u);

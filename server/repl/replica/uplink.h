@@ -121,10 +121,11 @@ struct uplink {
     bool sync_overflowed;    /* the last full sync could not buffer the new writes */
     bool resync_wanted;  /* VERIFY RESYNC: the link asks for no partial resync until the data was replaced */
     uint64_t memory_max; /* what this process may use during the sync; 0: not looked up yet */
-    bool exceeds_maxmemory; /* this attempt keeps the old data although the disk is full */
-    bool has_tried_saving;  /* this attempt, or a postponed one, has tried to save the old data */
-    bool is_postponed;      /* an attempt of this sync has ended because that save took long */
-    int save_seconds;       /* for which this attempt has waited for the save */
+    bool exceeds_maxmemory;  /* this attempt keeps the old data although the disk is full */
+    bool has_tried_saving;   /* this attempt has tried to save the old data */
+    bool is_postponed;       /* an attempt of this sync has ended because that save took long */
+    bool retries_after_save; /* and that save still runs */
+    int save_seconds;        /* for which this attempt has waited for the save */
     /* The load of dropped data from the files. The next attempt to sync waits for that load. */
     enum { RELOAD_NONE, RELOAD_POSSIBLE, RELOAD_RUNNING } reload;
     size_t dropped_keys;

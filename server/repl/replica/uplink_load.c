@@ -44,8 +44,8 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
                                      .checksum = parts->persist->conf.rdb_checksum,
                                      .key_delay_us = &parts->persist->conf.key_load_delay_us};
     uplink_set_state(u, UPLINK_LOADING);
-    u->load_has_work = u->memory_checked = u->awaits_save = u->exceeds_maxmemory = false;
-    u->has_tried_saving &= u->is_postponed;
+    u->load_has_work = u->memory_checked = u->awaits_save = u->has_tried_saving = u->exceeds_maxmemory =
+        false;
     u->save_seconds = 0;
     u->memory_max = 0;
     u->lacks_snapshot = true;
@@ -315,7 +315,13 @@ static bool awaits_room(const struct uplink *u) {
            (u->parts.persist->data_dropped && ks->disk && reaper_pending(ks->reaper));
 }
 
+/* The next save may begin a tick later, so each turn checks it. */
+static bool postponement_is_over(const struct uplink *u) {
+    return u->retries_after_save && !uplink_is_saving_old_data(u);
+}
+
 void uplink_load_turn(struct uplink *u, int64_t until_us) {
+    if (postponement_is_over(u)) u->retries_after_save = false;
     if (u->queue && exceeds_sync_buffer(u)) return;
     if (uplink_reload_has_work(u))
         uplink_reload_turn(u);
@@ -328,7 +334,8 @@ void uplink_load_turn(struct uplink *u, int64_t until_us) {
 }
 
 bool uplink_load_has_work(const struct uplink *u) {
-    if (u->state != UPLINK_LOADING) return can_send_leaves(u) || uplink_reload_has_work(u);
+    if (u->state != UPLINK_LOADING)
+        return can_send_leaves(u) || uplink_reload_has_work(u) || postponement_is_over(u);
     if (has_received_all(u)) return merge_can_step(u->merge);
     if (awaits_room(u)) return false;
     return u->discarded.failing || (u->awaits_save ? !uplink_is_saving_old_data(u) : u->load_has_work);

@@ -63,7 +63,7 @@ bool uplink_is_saving_old_data(const struct uplink *u) {
 
 /* A failed save is not repeated: the cause may be a damaged value, which only the sync repairs. */
 static void save_old_data(struct uplink *u) {
-    if (u->has_tried_saving || uplink_is_saving_old_data(u)) return;
+    if (u->has_tried_saving) return;
     u->has_tried_saving = true;
     if (!u->parts.aof->conf.appendonly && !files_are_current(u)) persist_save_soon(u->parts.persist);
 }
@@ -73,7 +73,8 @@ static void save_old_data(struct uplink *u) {
 void uplink_old_data_cron(struct uplink *u) {
     if (u->state != UPLINK_LOADING || !u->awaits_save || u->transfer.ended || u->is_postponed) return;
     if (++u->save_seconds < MIN(SAVE_SECONDS_MAX, u->parts.conf->timeout_s / 2)) return;
-    u->is_postponed = true;
+    save_old_data(u); /* the running save may be an older one, or that of discarded writes */
+    u->is_postponed = u->retries_after_save = true;
     uplink_drop(u, "The old data has to make room for the full sync, which begins again when that is saved.");
 }
 
@@ -111,7 +112,7 @@ void uplink_make_room(struct uplink *u) {
     u->memory_checked = ks->disk == NULL;
     bool fits = fits_machine && (u->exceeds_maxmemory || !disk_overflows(ks));
     if (keyspace_count(ks) == 0 || (fits && !flushes)) return;
-    save_old_data(u);
+    if (!uplink_is_saving_old_data(u)) save_old_data(u);
     if (uplink_is_saving_old_data(u)) {
         u->awaits_save = true;
         u->memory_checked = false;
