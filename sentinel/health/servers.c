@@ -94,6 +94,13 @@ static bool report_disk(const struct subject *x, enum finding_kind kind, struct 
         findings_add(out, kind == FINDING_PROBLEM ? kind : FINDING_NO_FAILOVER, x->group,
                      "%s cannot write its state file, so it cannot take part in a failover: %s.", x->title,
                      x->s->guard_error);
+    struct slice damaged = server_info_field(&x->s->info, "disk_damaged_keys");
+    if (misconf && damaged.len && !slice_is(damaged, "0")) {
+        findings_fix(
+            out,
+            "Its snapshots fail while it has damaged keys. Deal with those first, and run BGSAVE on it.");
+        return true;
+    }
     findings_fix(
         out,
         "Make its folder writable (chmod, df, mount -o remount,rw), or run 'CONFIG SET dir PATH' on it.");
