@@ -181,10 +181,17 @@ bool safety_ask(const struct guard *g, struct write_point point, enum safety_lev
 
 /* --- what is behind --- */
 
+static bool relies_on_snapshots(const struct guard *g) {
+    return journal_of(g) == NULL && g->parts.persist->conf.save.count;
+}
+
+bool safety_damage_prevents_snapshot(const struct guard *g) {
+    const struct disk *d = g->parts.persist->keyspace->disk;
+    return relies_on_snapshots(g) && d && d->damaged.count;
+}
+
 bool safety_snapshot_fails(const struct guard *g) {
-    const struct persist *p = g->parts.persist;
-    const struct disk *d = p->keyspace->disk;
-    return journal_of(g) == NULL && p->conf.save.count && (!p->stats.last_ok || (d && d->damaged.count));
+    return safety_damage_prevents_snapshot(g) || (relies_on_snapshots(g) && !g->parts.persist->stats.last_ok);
 }
 
 static bool has_replica_in(const struct guard *g, enum replica_state state, bool counts_standby) {

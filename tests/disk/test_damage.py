@@ -617,7 +617,8 @@ def test_a_move_whose_target_loses_a_value_leaves_the_keys_at_the_source(sandbox
 
 
 @pytest.mark.parametrize("side, reason", [("target", "cannot save a snapshot"), ("source", "cannot be read from disk")])
-def test_a_pin_that_meets_damage_is_refused_and_says_why(sandbox, side, reason):
+@pytest.mark.parametrize("verb", ["pin", "move"])
+def test_keys_do_not_move_past_damage_and_the_tool_says_why(sandbox, verb, side, reason):
     deployment = sharded(sandbox, 2, options=(*CLUSTER_MODE, *ALL_COLD, "--save", "3600 1"))
     client, values = deployment.proxy.client(), {name(n): value(n) for n in range(100)}
     client.mset(values)
@@ -626,11 +627,22 @@ def test_a_pin_that_meets_damage_is_refused_and_says_why(sandbox, side, reason):
     server = deployment.primary(group_of(deployment, key.decode()))
     damage(server, key)
     assert_unreadable(server, key)
-    assert reason in deployment.ctl("--yes", "pin", "key:*").output
+    words = ["key:*"] if verb == "pin" else [target, "0-16383"]
+    assert reason in deployment.ctl("--yes", verb, *words).output
     client.set(key, values[key])
     wait_until(lambda: field(server, "disk_damaged_keys") == 0, "the damage is gone")
-    assert deployment.ctl("--yes", "pin", "key:*").status == 0
+    assert deployment.ctl("--yes", verb, *words).status == 0
     assert client.mget(values) == list(values.values())
+
+
+def test_check_names_damage_as_the_cause_of_failed_saves(sandbox):
+    deployment = sharded(sandbox, 2, options=(*CLUSTER_MODE, *ALL_COLD, "--save", "3600 1"))
+    server = deployment.primary(group_of(deployment, name(0).decode()))
+    fill(server, [0])
+    damage(server, name(0))
+    assert not saves(server)
+    wait_until(lambda: "snapshots fail while it has damaged keys" in deployment.ctl("check").output, "check names the cause")
+    server.kill()
 
 
 @pytest.mark.parametrize("way", ["SIGTERM", "SHUTDOWN"])
