@@ -95,7 +95,9 @@ static bool report_disk(const struct subject *x, enum finding_kind kind, struct 
                      "%s cannot write its state file, so it cannot take part in a failover: %s.", x->title,
                      x->s->guard_error);
     struct slice damaged = server_info_field(&x->s->info, "disk_damaged_keys");
-    if (misconf && damaged.len && !slice_is(damaged, "0")) {
+    bool folder_fails =
+        x->s->guard_error[0] || slice_is(server_info_field(&x->s->info, "aof_last_write_status"), "err");
+    if (!folder_fails && damaged.len && !slice_is(damaged, "0")) {
         findings_fix(
             out,
             "Its snapshots fail while it has damaged keys. Deal with those first, and run BGSAVE on it.");
