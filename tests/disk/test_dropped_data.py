@@ -143,6 +143,7 @@ def test_a_long_save_does_not_hold_up_the_primary(sandbox, files, is_saving):
     wait_until_caught_up(primary, replica)
     assert_values(replica.client(), values)
     assert primary.info("stats")["sync_full"] == 2 and replica.log().count("old data is dropped") == 1
+    assert is_saving or replica.log().count("Background saving started") == 1
     replica.kill()
 
 

@@ -44,8 +44,8 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
                                      .checksum = parts->persist->conf.rdb_checksum,
                                      .key_delay_us = &parts->persist->conf.key_load_delay_us};
     uplink_set_state(u, UPLINK_LOADING);
-    u->load_has_work = u->memory_checked = u->awaits_save = u->has_tried_saving = u->exceeds_maxmemory =
-        false;
+    u->load_has_work = u->memory_checked = u->awaits_save = u->exceeds_maxmemory = false;
+    u->has_tried_saving = u->is_postponed && u->save_seconds; /* the attempt just before was postponed */
     u->save_seconds = 0;
     u->memory_max = 0;
     u->lacks_snapshot = true;
