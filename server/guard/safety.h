@@ -34,10 +34,8 @@ unsigned safety_promised_replicas(unsigned acks, uint32_t promised);
 bool safety_is_reached(const struct guard *g, struct write_point point, enum safety_level level);
 bool safety_ask(const struct guard *g, struct write_point point, enum safety_level level);
 
-/* Whether SAFE_FROM_RESTART needs a snapshot, and a value cannot be read from disk. */
+/* Whether SAFE_FROM_RESTART needs a snapshot, and a value on disk is damaged with no replica to repair it. */
 bool safety_damage_prevents_snapshot(const struct guard *g);
-#define SAFETY_DAMAGE_REASON                                                                                 \
-    "cannot save a snapshot, because values cannot be read from disk. Run 'torc-ctl check'"
 bool safety_snapshot_fails(const struct guard *g); /* the same, or the last snapshot has failed */
 
 /* A member that SAFE_FROM_FAILOVER needs, and that is not linked or does not answer; or NULL. */

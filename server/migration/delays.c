@@ -26,3 +26,9 @@ void delays_report_files(const struct guard *g, const char *side, struct move_re
              : g->parts.persist->stats.last_ok ? "saves a snapshot"
                                                : "cannot save its snapshot; its log has the cause");
 }
+
+/* An automatic move writes a move log instead. */
+bool delays_would_last(const struct guard *g) {
+    return g->record.move.state == MOVE_COPY && !move_plan_is_automatic(g->record.plan.id) &&
+           safety_damage_prevents_snapshot(g);
+}

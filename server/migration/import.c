@@ -113,8 +113,8 @@ static void on_begin_reply(struct import *im, struct slice reply) {
         end_as(im, IMPORT_REFUSED,
                "the slots have keys in database %" PRId64 ": raise `databases` on the target",
                values[2].count - 1);
-    } else if (may_refuse(im) && safety_damage_prevents_snapshot(im->parts->guard)) {
-        end_as(im, IMPORT_REFUSED, "the target " SAFETY_DAMAGE_REASON);
+    } else if (delays_would_last(im->parts->guard)) {
+        end_as(im, IMPORT_REFUSED, "the target " DELAYS_DAMAGE_REASON);
     } else if (fits(im)) {
         im->state = IMPORT_FETCHING;
         im->idle_rounds = 0;

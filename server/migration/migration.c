@@ -602,8 +602,8 @@ static void begin_export(struct migration *m, struct call *call, uint64_t id, ui
                    "TRYAGAIN This server is not the source of that move, or does not know it yet");
         return;
     }
-    if (move->state == MOVE_COPY && safety_damage_prevents_snapshot(m->parts.guard)) {
-        resp_error(call->reply, "ERR it " SAFETY_DAMAGE_REASON);
+    if (delays_would_last(m->parts.guard)) {
+        resp_error(call->reply, "ERR it " DELAYS_DAMAGE_REASON);
         return;
     }
     unsigned level = feature_level_known(stated_level);
