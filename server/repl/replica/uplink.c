@@ -61,6 +61,7 @@ void uplink_go_down(struct uplink *u) {
     int64_t now_us = io_now_us(u->parts.io), lasted_us = now_us - u->began_us;
     bool was_up = u->state == UPLINK_UP;
     if (u->far.primary && !was_up) uplink_relay_failed(u);
+    if (u->state != UPLINK_LOADING) u->save_seconds = 0; /* a later attempt tries to save again */
     uplink_disconnect(u);
     uplink_set_state(u, UPLINK_DOWN);
     int64_t pause_us = was_up && lasted_us > SECOND_US ? 0 : u->retry_delay_us;
