@@ -22,12 +22,19 @@ static bool is_null(const struct buf *reply) {
            (reply->len >= 4 && memcmp(reply->ptr + 1, "-1", 2) == 0);
 }
 
-static const struct buf *first_error(const struct merge *m, unsigned *errors) {
+static bool may_have_run(const struct buf *error) {
+    return resp_is_error(buf_slice(error), ERROR_MAY_HAVE_RUN) ||
+           resp_is_error(buf_slice(error), ERROR_UNCONFIRMED);
+}
+
+/* One shard's refusal must not hide that another may have written, or may still do so. */
+static const struct buf *worst_error(const struct merge *m, unsigned *errors) {
     const struct buf *found = NULL;
     *errors = 0;
     for (unsigned i = 0; i < m->part_count; i++) {
         if (!merge_is_error(&m->parts[i].reply)) continue;
-        if (found == NULL) found = &m->parts[i].reply;
+        if (found == NULL || (may_have_run(&m->parts[i].reply) && !may_have_run(found)))
+            found = &m->parts[i].reply;
         ++*errors;
     }
     return found;
@@ -240,7 +247,7 @@ static bool is_no_error(const struct buf *reply) {
 
 void merge_replies(const struct merge *m, struct buf *out) {
     unsigned errors;
-    const struct buf *error = first_error(m, &errors);
+    const struct buf *error = worst_error(m, &errors);
     uint8_t kind = m->spec->id == CMD_DEBUG && m->positions ? ROUTE_KIND_GATHER : m->spec->route_kind;
     if (kind == ROUTE_KIND_ONE_OK || kind == ROUTE_KIND_ANY) {
         take_one(m, m->begin, kind == ROUTE_KIND_ANY ? is_value : is_no_error, out);
@@ -270,7 +277,7 @@ void merge_digests(const struct merge *m, struct buf *out) {
     static const char digits[] = "0123456789abcdef";
     unsigned char sum[40] = {0};
     unsigned errors;
-    const struct buf *error = first_error(m, &errors);
+    const struct buf *error = worst_error(m, &errors);
     for (unsigned i = 0; i < m->part_count && error == NULL; i++) {
         struct resp_token text = resp_first_token(buf_slice(&m->parts[i].reply));
         if (text.text.len != sizeof(sum)) {
