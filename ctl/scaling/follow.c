@@ -86,8 +86,10 @@ static bool follow_with_bar(struct ctl *c, struct plan_status *p, struct progres
             ctl_wait_progress(&w);
             if (now.bytes_done != p->bytes_done || now.slots_done != p->slots_done) changed_us = now_us;
             note_changes(c, bar, p, &now);
+            bool waits =
+                now.move.reason[0] && now.bytes_done == p->bytes_done; /* its reason stays the last line */
             *p = now;
-            progress_update(bar, p->bytes_done, bytes_total(p, bytes_left), now_us);
+            if (!waits) progress_update(bar, p->bytes_done, bytes_total(p, bytes_left), now_us);
             if (!plan_status_is_active(p)) return true;
         }
         if (!answered || now_us - changed_us > STANDSTILL_US) {
