@@ -187,7 +187,8 @@ static bool relies_on_snapshots(const struct guard *g) {
 
 bool safety_damage_prevents_snapshot(const struct guard *g) {
     const struct disk *d = g->parts.persist->keyspace->disk;
-    return relies_on_snapshots(g) && d && d->damaged.count && g->group && g->group->member_count == 1;
+    return relies_on_snapshots(g) && d && d->damaged.count &&
+           (!g->parts.persist->stats.last_ok || (g->group && g->group->member_count == 1));
 }
 
 bool safety_snapshot_fails(const struct guard *g) {

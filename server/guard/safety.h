@@ -34,7 +34,8 @@ unsigned safety_promised_replicas(unsigned acks, uint32_t promised);
 bool safety_is_reached(const struct guard *g, struct write_point point, enum safety_level level);
 bool safety_ask(const struct guard *g, struct write_point point, enum safety_level level);
 
-/* Whether SAFE_FROM_RESTART needs a snapshot, and a value on disk is damaged with no replica to repair it. */
+/* Whether SAFE_FROM_RESTART needs a snapshot, and a value on disk is damaged. With a replica to repair it,
+ * that counts only after a failed snapshot. */
 bool safety_damage_prevents_snapshot(const struct guard *g);
 bool safety_snapshot_fails(const struct guard *g); /* the same, or the last snapshot has failed */
 
