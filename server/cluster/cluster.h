@@ -69,6 +69,7 @@ enum cluster_moving {
 };
 /* `slots` is copied. Scripts cannot wait, so they are refused access to these slots. */
 void cluster_set_moving(struct cluster *c, enum cluster_moving moving, const struct slot_set *slots);
+bool cluster_is_moving(const struct cluster *c);
 /* Whether slots are leaving, and the map names their new owner already. */
 bool cluster_slots_have_left(const struct cluster *c);
 /* Whether there may be subscribers to messages that the bus does not carry: sharded ones and keyspace events.

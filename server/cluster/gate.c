@@ -159,6 +159,10 @@ bool cluster_uses_slots(const struct database *db, const struct command_spec *sp
     return uses;
 }
 
+bool cluster_is_moving(const struct cluster *c) {
+    return c->moving != CLUSTER_NOT_MOVING;
+}
+
 bool cluster_slots_have_left(const struct cluster *c) {
     unsigned slot = c->moving == CLUSTER_LEAVING ? slot_set_next(&c->moving_slots, 0) : SLOTS_COUNT;
     return slot < SLOTS_COUNT && !cluster_serves(c, slot);

@@ -285,7 +285,9 @@ static void check_swap(struct search_partial *p, struct call *call) {
     if (!is_allowed(p, &swap) || !call_int64(call, 2, &first) || !call_int64(call, 3, &second)) return;
     struct database *a = keyspace_database(call->keyspace, first),
                     *b = keyspace_database(call->keyspace, second);
-    if (a && b && !disk_swap_fits(a, b))
+    if (cluster_is_moving(p->cluster) || call->keyspace->pins_changing)
+        resp_error(call->reply, "TRYAGAIN Keys are moving between shards. Nothing was swapped");
+    else if (a && b && !disk_swap_fits(a, b))
         resp_error(call->reply, DISK_INDEX_ERROR);
     else
         resp_ok(call->reply);
