@@ -53,6 +53,7 @@ struct topology {
     uint16_t owner[SLOTS_COUNT];   /* number of a shard, or TOPOLOGY_NONE */
     bool can_migrate;              /* it is from a record that gives every slot an owner */
     bool has_migrated;             /* the record has or had a move, so its servers are Torc in cluster mode */
+    bool moves_keys;               /* a plan or a change of pins is under way */
     struct slot_set copied;        /* the slots that a move is copying, */
     uint16_t copy_target;          /* and the shard that will own them */
     struct pins pins;              /* from the record, or from `pin` lines */

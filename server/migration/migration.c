@@ -111,7 +111,16 @@ static bool holds_command(void *owner, const struct database *db, const struct c
     return !m->parts.keyspace->follows || cluster_slot_of(db, spec, argv, argc) != CLUSTER_ALL_SLOTS;
 }
 
+static bool is_flush_of_proxy(const struct call *call) {
+    const struct session *s = call->session;
+    return (call->spec->id == CMD_FLUSHALL || call->spec->id == CMD_FLUSHDB) &&
+           (s->flags & SESSION_PROXY || s->key_share != KEY_SHARE_UNKNOWN);
+}
+
+/* A proxy's flush is meant for the kept keys too, so it need not wait for the target's snapshot. */
 static struct exec_verdict admit(void *owner, struct call *call) {
+    const struct migration *m = owner;
+    if (is_flush_of_proxy(call) && cluster_slots_have_left(m->parts.cluster)) return EXEC_PASS;
     return exec_hold_commands(call, holds_command, owner);
 }
 

@@ -247,6 +247,18 @@ def copy_held(deployment, group):
         yield tool
 
 
+def test_a_flush_that_times_out_during_the_copy_does_not_run_later(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"), members=2)
+    c = deployment.proxy.connect()
+    deployment.proxy.client().mset(JOBS)
+    c.run("CONFIG", "SET", "request-timeout", 1000)
+    with copy_held(deployment, "one") as tool, pytest.raises(ReplyError, match="did not reply"):
+        c.run("FLUSHALL")
+    c.run("CONFIG", "SET", "request-timeout", 60000)
+    assert tool.wait() == 0, tool.log()
+    assert_jobs(deployment, True)
+
+
 def test_the_change_outlives_the_tool_and_a_sentinel(sandbox):
     deployment = start_cluster(sandbox, ("one", "two"), members=2)
     deployment.proxy.client().mset(JOBS)

@@ -4,7 +4,9 @@
  * be older or newer than the servers'.
  *
  * For a flush only the state afterwards matters: it waits while a server's slots change hands, and it makes
- * an unfinished copy fail.
+ * an unfinished copy fail. While keys move, a flush that halts is repeated on connections of the client's
+ * own. Those are closed at the timeout, so the servers drop it. On a side connection it would run when the
+ * pause ends, and delete later writes.
  *
  * A read is also repeated:
  *
@@ -112,8 +114,8 @@ static void send_round(struct attempt *a) {
                               .checks_apart = s->map->can_migrate && client_credentials(a->whole->client),
                               .skips_ejected = a->pool == NULL,
                               .is_private = a->is_long,
-                              .is_long = a->is_long,
-                              .fails_at_halt = a->may_be_long,
+                              .is_long = a->is_long && !a->writes,
+                              .fails_at_halt = a->may_be_long || (a->writes && s->map->moves_keys),
                               .budget = a->may_be_long ? &a->budget : NULL};
     if (s->map->can_migrate) a->round.check = SLICE("*2\r\n$7\r\nCLUSTER\r\n$4\r\nINFO\r\n");
     if (a->pool) pool_series_begin(a->pool, s);
@@ -183,7 +185,7 @@ static bool covers_all_keys(struct attempt *a, struct gather *g) {
     struct slice outage = a->writes ? SLICE("") : find_reply(g, merge_is_outage);
     int64_t now_us = io_now_us(a->thread->io);
     bool has_new_map = a->epoch != routing_epoch(s);
-    if (has_new_map && a->is_long) a->tries = 0; /* it may meet several moves in a row */
+    if (has_new_map && a->round.is_long) a->tries = 0; /* it may meet several moves in a row */
     if (a->pool && !has_new_map && pool_series_select(a->pool, g)) return true;
     if (outage.len && !has_new_map && !topology_has_groups(s->map))
         finish(a, outage);
@@ -230,6 +232,7 @@ static bool answered(struct gather *g) {
     struct client *c = a->whole->client;
     bool has_client = c && !(c->flags & CLIENT_CLOSED),
          has_halted = !a->is_long && find_reply(g, halts_is_error).len;
+    if (a->writes && find_reply(g, merge_may_have_run).len) has_halted = false;
     if (has_client && a->is_long) gather_end_wait(c);
     a->is_long |= has_halted;
     if (c == NULL)

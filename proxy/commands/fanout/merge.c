@@ -22,7 +22,7 @@ static bool is_null(const struct buf *reply) {
            (reply->len >= 4 && memcmp(reply->ptr + 1, "-1", 2) == 0);
 }
 
-static bool may_have_run(const struct buf *error) {
+bool merge_may_have_run(const struct buf *error) {
     return resp_is_error(buf_slice(error), ERROR_MAY_HAVE_RUN) ||
            resp_is_error(buf_slice(error), ERROR_UNCONFIRMED);
 }
@@ -33,7 +33,7 @@ static const struct buf *worst_error(const struct merge *m, unsigned *errors) {
     *errors = 0;
     for (unsigned i = 0; i < m->part_count; i++) {
         if (!merge_is_error(&m->parts[i].reply)) continue;
-        if (found == NULL || (may_have_run(&m->parts[i].reply) && !may_have_run(found)))
+        if (found == NULL || (merge_may_have_run(&m->parts[i].reply) && !merge_may_have_run(found)))
             found = &m->parts[i].reply;
         ++*errors;
     }

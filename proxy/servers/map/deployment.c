@@ -126,6 +126,8 @@ static struct topology *map_of(const struct record *r, struct conf_error *err) {
 static void set_move(struct topology *map, const struct record *r) {
     map->can_migrate = r->owner && topology_slots_owned(map) == SLOTS_COUNT;
     map->has_migrated = r->move.state != MOVE_NONE;
+    map->moves_keys =
+        move_plan_is_active(&r->plan) || move_is_active(&r->move) || pin_change_is_active(&r->pin_change);
     map->copy_target = topology_shard_named(map, slice_of(r->move.target));
     if (r->move.state != MOVE_COPY || map->copy_target == TOPOLOGY_NONE) return;
     map->copied = r->move.slots;
