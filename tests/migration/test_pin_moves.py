@@ -7,6 +7,7 @@ import pytest
 
 from lib import ReplyError, wait_until
 from lib.datasets import contents, large_commands, primaries, run_all, run_tool, small_commands
+from lib.late_moves import wait_until_blocked
 from lib.moves import sentinels_paused
 from lib.resp import read_or_error
 from lib.scaling import CLUSTER_MODE, group_of, start_cluster
@@ -252,8 +253,11 @@ def test_a_flush_that_times_out_during_the_copy_does_not_run_later(sandbox):
     c = deployment.proxy.connect()
     deployment.proxy.client().mset(JOBS)
     c.run("CONFIG", "SET", "request-timeout", 1000)
-    with copy_held(deployment, "one") as tool, pytest.raises(ReplyError, match="did not reply"):
-        c.run("FLUSHALL")
+    with copy_held(deployment, "one") as tool:
+        with pytest.raises(ReplyError, match="did not reply"):
+            c.run("FLUSHALL")
+        for server in primaries(deployment):
+            wait_until_blocked(server, 0)
     c.run("CONFIG", "SET", "request-timeout", 60000)
     assert tool.wait() == 0, tool.log()
     assert_jobs(deployment, True)

@@ -1,4 +1,7 @@
 """While a move is stalled, a command for all keys does not run after its client has got an error."""
+import socket
+import struct
+
 import pytest
 
 from lib import ReplyError, succeeds, wait_until
@@ -47,6 +50,22 @@ def test_a_flush_does_not_wait(shards, command, crashes):
     assert {key.decode() for key in client.keys()} == set(NEW)
 
 
+def test_the_flush_of_a_client_that_closes_at_once_runs(shards):
+    deployment = shards(options=("--save", "3600 1"))
+    mend, client = stall_move(deployment), deployment.proxy.client()
+    c, target = deployment.proxy.connect(), deployment.primary("two")
+    target.run("CONFIG", "RESETSTAT")
+    with deployment.primary("one").paused():
+        c.send("FLUSHALL")
+        wait_until(lambda: "cmdstat_flushall" in target.info("commandstats"), "the proxy has sent the flush")
+        c.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        c.file.close()
+        c.socket.close()  # with a reset
+        client.ping()
+    wait_until(lambda: client.dbsize() == 0, "all shards are flushed")
+    mend()
+
+
 def test_a_flush_that_the_target_refuses_spares_later_writes(shards):
     deployment = shards()
     mend, client, target = stall_move(deployment), deployment.proxy.client(), deployment.primary("two")
@@ -84,9 +103,10 @@ def test_a_flush_in_a_long_pause_waits_only_until_its_timeout(shards, outlasts):
             with pytest.raises(ReplyError, match="did not reply"):
                 c.read()
             wait_until_blocked(source, SIDES)
-            client.set("{b}later", 1)
+            wait_until_blocked(target, 0)
+            client.mset({"{a}later": 1, "{b}later": 1})
     wait_for_plan(deployment)
-    assert client.get("{b}later") if outlasts else (c.read(), client.dbsize()) == (b"OK", 0)
+    assert client.exists("{a}later", "{b}later") == 2 if outlasts else (c.read(), client.dbsize()) == (b"OK", 0)
 
 
 def test_all_shards_swap_or_none(shards):

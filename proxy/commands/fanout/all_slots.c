@@ -256,6 +256,7 @@ void all_slots_run(struct request *whole, struct amendments *exec, struct slice 
     if (merger && c->servers->map->is_pool) a->pool = mem_zalloc(sizeof(*a->pool));
     buf_append_slice(&a->text, text);
     c->flags |= CLIENT_RUNS_ALONE;
+    if (a->writes) whole->flags |= REQUEST_RUNS_ALONE; /* so that it is repeated for a client that has left */
     c->thread->stats.everywhere++;
     send_round(a);
 }
