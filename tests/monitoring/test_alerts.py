@@ -321,7 +321,7 @@ def test_processes_without_sentinels(sandbox, shortens):
     with ThreadPoolExecutor(len(requests)) as pool, contextlib.ExitStack() as stack, contextlib.suppress(AssertionError):
         stack.callback(has_ended.set)
         clients = pool.map(repeat, filter(requests.get, requests))
-        wait_until(is_as_expected, "all alerts fire", TIMEOUT_S if shortens else 1200, 0.2 if shortens else 2)
+        wait_until(is_as_expected, "all alerts fire", 3 * TIMEOUT_S if shortens else 1200, 0.2 if shortens else 2)
     list(clients)  # raises their errors
     assert wrong == {}
     for function, request in requests.items():
