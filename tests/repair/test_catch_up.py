@@ -63,6 +63,16 @@ def stop_in_the_merge(primary, replica):
     wait_until(lambda: replica.info("keyspace")["db0"]["keys"] < KEYS, "the merge has begun")
 
 
+def test_the_check_may_outlast_repl_timeout(sandbox):
+    primary, replica = pair(sandbox)
+    stop_before_the_check(primary, replica)
+    primary.run("CONFIG", "SET", "repl-timeout", 5)
+    wait_until(lambda: primary.info("replication")["slave0"]["lag"] > 7, "the replica has acknowledged nothing for long")
+    release_walk(replica)
+    wait_until_caught_up(primary, replica)
+    assert syncs(primary) == (1, 1) and digest(replica) == digest(primary)
+
+
 @pytest.mark.quick
 def test_one_percent_of_the_keys_costs_under_a_tenth_of_a_full_sync(sandbox):
     primary, replica = pair(sandbox, keys=20000)

@@ -174,7 +174,7 @@ static const struct replica *best_relay(const struct far_replicas *f, const stru
 
 void far_replicas_note_syncing(struct far_replicas *f, struct replica *replica) {
     if (replica_has_relay(replica)) replica->state = REPLICA_LOADING;
-    replica->far->syncing_us = now_us(f);
+    replica->syncing_us = now_us(f);
 }
 
 /* `sent` is at least the offset at the follower's PSYNC, and at least all that it has acknowledged. */

@@ -32,10 +32,11 @@ struct replica {
     /* The offsets that it has acknowledged as applied and as synced to its disk. Invariants: both only
      * grow, and durable <= acked <= the applied offset. */
     uint64_t acked, durable;
-    int64_t acked_us; /* time of its last ACK */
-    int64_t moved_us; /* when its connection last made progress with the snapshot */
-    size_t unsent;    /* its unsent output at the last check, plus the chunks added since */
-    uint64_t owed;    /* stream bytes that wait for the end of its snapshot */
+    int64_t acked_us;   /* time of its last ACK */
+    int64_t syncing_us; /* when it last said that it is still syncing */
+    int64_t moved_us;   /* when its connection last made progress with the snapshot */
+    size_t unsent;      /* its unsent output at the last check, plus the chunks added since */
+    uint64_t owed;      /* stream bytes that wait for the end of its snapshot */
     int port;
     char *member;                 /* its member id, owned; NULL: it sent none */
     uint64_t epoch;               /* it links only to the primary of this epoch, by its own report */
@@ -76,10 +77,10 @@ static inline bool replica_has_relay(const struct replica *replica) {
 static inline bool replica_takes_stream(const struct replica *replica) {
     return replica->state == REPLICA_ONLINE || (replica->state == REPLICA_LOADING && replica->capa_frames);
 }
-/* Its last sign of life. A snapshot may still be crossing a slow link long after the replica is ONLINE. */
+/* Its last sign of life. Long after the replica is ONLINE, its snapshot may still cross a slow link, or its
+ * catch-up still check the other keys. */
 static inline int64_t replica_heard_us(const struct replica *replica) {
-    int64_t syncing_us = replica->far ? replica->far->syncing_us : 0;
-    return syncing_us > replica->acked_us ? syncing_us : replica->acked_us;
+    return replica->syncing_us > replica->acked_us ? replica->syncing_us : replica->acked_us;
 }
 /* Whether it is far, or has this server as its relay, and so gets a catch-up however many keys differ. */
 static inline bool replica_prefers_catch_up(const struct replica *replica) {

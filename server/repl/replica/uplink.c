@@ -321,6 +321,16 @@ static void keep_far_link_alive(struct uplink *u) {
     }
 }
 
+/* The sender expects acknowledgements once the snapshot has arrived, but a catch-up's check or a save can
+ * take minutes. */
+static void announce_syncing(struct uplink *u) {
+    if (u->state != UPLINK_LOADING || u->transfer.form != TRANSFER_FRAMED || !u->transfer.ended ||
+        u->drop_pending)
+        return;
+    uplink_queue_command(u->connection, 3, "REPLCONF", "ACK", "syncing");
+    uplink_flush(u->connection);
+}
+
 void uplink_cron(struct uplink *u) {
     discarded_cron(&u->discarded);
     if (u->queue) uplink_queue_cron(u);
@@ -335,6 +345,7 @@ void uplink_cron(struct uplink *u) {
         if (u->state == UPLINK_UP || primary_quiet_us > quiet_us) quiet_us = primary_quiet_us;
     }
     if (u->far.is_far) keep_far_link_alive(u);
+    announce_syncing(u);
     if (u->state < UPLINK_LOOKING_UP || u->state > UPLINK_UP || quiet_us <= timeout_us) return;
     /* The silence is this server's own, and a new sync would only cost the primary another snapshot. But a
      * queue may hold the very space that the values lack. */
