@@ -8,8 +8,10 @@ import redis
 
 from lib.deployment import Deployment
 from lib.levels import add, is_held_down, refused, wait_until_usable
+from lib.repair import fill, wait_until_caught_up
 from lib.resp import encode
 from lib.wait import wait_until
+from repair.test_catch_up import KEYS, SMALL, release_walk, stop_before_the_check, syncs
 
 
 def assert_in_step(primary, replica):
@@ -252,3 +254,15 @@ def test_a_held_script_runs_although_its_client_half_closes(sandbox):
     client.socket.sendall(encode(("EVAL", "return 1", 0)) + encode(("EVAL", "return 2", 0)))
     client.socket.shutdown(socket.SHUT_WR)
     assert [client.read(), client.read()] == [1, 2]
+
+
+def test_a_long_catch_up_does_not_disturb_a_primary_of_the_last_release(sandbox, released):
+    primary, replica = sandbox.server(*SMALL, program=released / "torc-server"), sandbox.server(*SMALL)
+    fill(primary, KEYS, 64)
+    replica.follow(primary)
+    stop_before_the_check(primary, replica)
+    wait_until(lambda: primary.info("replication")["slave0"]["lag"] > 2, "the replica has said that it is syncing")
+    release_walk(replica)
+    primary.run("SET", "later", 1)
+    wait_until_caught_up(primary, replica)
+    assert syncs(primary) == (1, 1) and replica.client().get("later")
