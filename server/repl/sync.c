@@ -75,7 +75,8 @@ static bool may_repair(const struct repl *r, const struct replica *replica) {
 }
 
 /* ACK <offset> [FACK <synced offset> [EPOCH <the only epoch that it links to> [RECORD <stored version>]]]
- * [MOVELOG <move id>] [USED <report> | REPAIR <message>] [LEVEL <of its chain>]. It gets no reply. */
+ * [MOVELOG <move id>] [USED <report> | REPAIR <message>] [LEVEL <of its chain>], or ACK syncing. It gets no
+ * reply. */
 static void handle_ack(struct call *call) {
     struct repl *r = call->module;
     struct replica *replica = call->session->replica;

@@ -73,6 +73,17 @@ def test_the_check_may_outlast_repl_timeout(sandbox):
     assert syncs(primary) == (1, 1) and digest(replica) == digest(primary)
 
 
+def test_writes_during_the_check_obey_the_limit_of_the_sync_buffer(sandbox):
+    primary, replica = pair(sandbox, "--replica-full-sync-buffer-limit", "1mb")
+    stop_before_the_check(primary, replica)
+    for number in range(64):
+        primary.run("SET", "large", str(number).ljust(1 << 20))
+    release_walk(replica)
+    wait_until_caught_up(primary, replica)
+    assert 1 << 20 < replica.info("replication")["replica_full_sync_buffer_peak"] < 16 << 20
+    assert syncs(primary) == (1, 1) and digest(replica) == digest(primary)
+
+
 @pytest.mark.quick
 def test_one_percent_of_the_keys_costs_under_a_tenth_of_a_full_sync(sandbox):
     primary, replica = pair(sandbox, keys=20000)

@@ -75,7 +75,8 @@ bool uplink_is_full(const struct uplink *u) {
     bool is_congested = u->queue_memory > MEMORY_BYTES_MAX;
     if (u->state == UPLINK_UP) return u->queue ? is_congested : unparsed_bytes(u) > AHEAD_MAX;
     if (is_congested && (uplink_queue_takes_more(u) || uplink_sync_buffer_is_full(u))) return true;
-    return u->state == UPLINK_LOADING && transfer_is_full(&u->transfer);
+    if (u->state != UPLINK_LOADING) return false;
+    return transfer_is_full(&u->transfer) || (u->transfer.ended && uplink_sync_buffer_is_full(u));
 }
 
 static bool wants_more(const struct uplink *u) {
