@@ -73,15 +73,17 @@ def test_the_check_may_outlast_repl_timeout(sandbox):
     assert syncs(primary) == (1, 1) and digest(replica) == digest(primary)
 
 
-def test_writes_during_the_check_obey_the_limit_of_the_sync_buffer(sandbox):
+@pytest.mark.parametrize("stop, full_syncs", [(stop_before_the_check, 2), (stop_in_the_merge, 1)], ids=["check", "merge"])
+def test_writes_during_a_catch_up_obey_the_limit_of_the_sync_buffer(sandbox, stop, full_syncs):
     primary, replica = pair(sandbox, "--replica-full-sync-buffer-limit", "1mb")
-    stop_before_the_check(primary, replica)
+    stop(primary, replica)
     for number in range(64):
         primary.run("SET", "large", str(number).ljust(1 << 20))
-    release_walk(replica)
+    wait_until(lambda: replica.info("replication")["replica_full_sync_buffer_peak"] > 1 << 20, "the limit is reached")
+    replica.run("CONFIG", "SET", "key-load-delay", 0, "rdb-key-save-delay", 0)
     wait_until_caught_up(primary, replica)
-    assert 1 << 20 < replica.info("replication")["replica_full_sync_buffer_peak"] < 16 << 20
-    assert syncs(primary) == (1, 1) and digest(replica) == digest(primary)
+    assert replica.info("replication")["replica_full_sync_buffer_peak"] < 16 << 20
+    assert syncs(primary) == (full_syncs, 1) and digest(replica) == digest(primary)
 
 
 @pytest.mark.quick

@@ -78,8 +78,10 @@ bool uplink_sync_buffer_is_full(const struct uplink *u) {
 static bool exceeds_sync_buffer(struct uplink *u) {
     uint64_t limit = u->parts.conf->sync_buffer_max;
     u->stats.sync_buffer_peak = MAX(u->stats.sync_buffer_peak, uplink_sync_waiting_bytes(u));
-    if (u->transfer.form != TRANSFER_FRAMED || u->transfer.ended) return false;
-    if (!uplink_sync_buffer_is_full(u)) return false;
+    if (u->transfer.form != TRANSFER_FRAMED || !uplink_sync_buffer_is_full(u)) return false;
+    /* After the snapshot, reading pauses instead. But a pause for each catch-up's check could overfill the
+     * primary's buffer again and again. */
+    if (u->transfer.ended && (u->merge == NULL || uplink_is_merging(u))) return false;
     u->sync_overflowed = true;
     uplink_drop(
         u, limit ? "The writes that arrived during the full sync exceed replica-full-sync-buffer-limit. In "
