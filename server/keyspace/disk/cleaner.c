@@ -1,5 +1,6 @@
-/* See cleaner.h. It cleans while more than half of the file is dead, or when the file is short of segments.
- * Each choice is the emptiest of a window of segments, which is as good as the emptiest of a large file.
+/* See cleaner.h. It cleans while more than half of the file is dead, when the file is short of segments, or
+ * the file system of space. Each choice is the emptiest of a window of segments, which is as good as the
+ * emptiest of a large file.
  *
  * A record stays live after its key has gone if a flushed table or the reaper still has the entry. Its
  * segment is returned when that is freed. One that stays live because it is damaged is tried again after a
@@ -20,7 +21,8 @@
 
 static bool wants_space(const struct segments *f) {
     uint64_t live = (uint64_t)cold_read_totals(&f->totals).bytes;
-    return segments_run_short(f) || f->record_bytes > 2 * live + (uint64_t)DEAD_SEGMENTS * f->segment_bytes;
+    return segments_run_short(f) || segments_space_is_scarce(f) ||
+           f->record_bytes > 2 * live + (uint64_t)DEAD_SEGMENTS * f->segment_bytes;
 }
 
 /* What cleaning it would gain; 0: too little. */
@@ -38,8 +40,9 @@ static uint64_t gain_of(const struct segment *s, bool is_space_wanted, bool may_
 static bool may_be_filled(const struct segment *s) {
     const struct segments *f = s->file;
     if (s->index >= f->limit) return false;
-    return s->state == SEGMENT_OPEN || (s->has_copies && !segments_run_short(f) &&
-                                        f->record_bytes <= 2 * (uint64_t)cold_read_totals(&f->totals).bytes);
+    return s->state == SEGMENT_OPEN ||
+           (s->has_copies && !segments_run_short(f) && !segments_space_is_scarce(f) &&
+            f->record_bytes <= 2 * (uint64_t)cold_read_totals(&f->totals).bytes);
 }
 
 static bool is_empty(const struct segment *s) {
@@ -69,6 +72,7 @@ static bool look_at_window(struct disk *d) {
             best_gain = gain;
         }
     }
+    if (d->cleaning) return true;
     if (best || d->cleaner_due == 0) d->cleaner_was_idle = best == NULL && f->beyond;
     /* What was just returned may be enough. */
     if (best == NULL || (best->index < f->limit && !wants_space(f))) return true;
@@ -120,7 +124,9 @@ bool cleaner_step(struct disk *d, struct budget *budget) {
     struct slice record;
     struct cold_place place;
     while (cold_live_bytes(&d->cleaning->segment->use) && segment_scan_peek(d->cleaning, &record, &place)) {
-        if (!move_record(d, record, place)) return false;
+        /* Empty segments need no write, so they return although the disk fails. */
+        if (!move_record(d, record, place))
+            return segments_failure(&d->file) && d->cleaner_due && look_at_window(d);
         segment_scan_advance(d->cleaning, record);
         if (!budget_allows(budget)) return true;
     }

@@ -10,6 +10,7 @@
 #define RETURNING_MAX   4
 #define STALL_US        10000000 /* a write that takes longer counts as failing */
 #define SEARCH_AGAIN_US 60000000
+#define SCARCE_US       60000000
 #define NAME_ATTEMPTS   100
 
 /* --- the file --- */
@@ -65,7 +66,7 @@ static void leave_memory(struct segment *s) {
     struct segments *f = s->file;
     if (s->buffer) segments_return_buffer(f, s->buffer);
     s->buffer = NULL;
-    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_MAX; i++)
+    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_SLOTS; i++)
         if (f->unwritten[i] == s) f->unwritten[i] = NULL;
 }
 
@@ -133,10 +134,32 @@ bool segments_run_short(const struct segments *f) {
     return free_indexes(f) + f->returning <= CLEANER_SEGMENTS;
 }
 
+bool segments_space_is_scarce(const struct segments *f) {
+    return io_now_us(f->io) < f->scarce_until_us;
+}
+
+static bool lacks_space(const struct segment *s) {
+    return s->state == SEGMENT_FAILED && (s->error == ENOSPC || s->error == EDQUOT);
+}
+
+static size_t unwritten_count(const struct segments *f) {
+    size_t count = 0;
+    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_SLOTS; i++)
+        count += f->unwritten[i] != NULL;
+    return count;
+}
+
+/* Whether no write can succeed before the cleaner has emptied another segment. */
+static bool writes_await_cleaner(const struct segments *f) {
+    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_SLOTS; i++)
+        if (f->unwritten[i] && !lacks_space(f->unwritten[i])) return false;
+    return f->returning == 0;
+}
+
 const char *segments_failure(const struct segments *f) {
-    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_MAX; i++) {
+    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_SLOTS; i++) {
         const struct segment *s = f->unwritten[i];
-        if (s && f->write_error) return strerror(f->write_error);
+        if (s && s->has_failed && f->write_error) return strerror(f->write_error);
         if (s && io_now_us(f->io) - s->since_us > STALL_US) return "A write has not ended for 10 seconds";
     }
     return NULL;
@@ -154,6 +177,8 @@ static void write_on_helper(struct io_job *job) {
     s->error = written < 0 ? (int)-written : 0;
 }
 
+static void retry_for_space(struct segments *f);
+
 static void on_written(struct io_job *job) {
     struct segment *s = LIST_OWNER(job, struct segment, job);
     struct segments *f = s->file;
@@ -166,10 +191,13 @@ static void on_written(struct io_job *job) {
     f->write_error = s->error;
     f->stats.write_errors += s->error != 0;
     s->state = s->error ? SEGMENT_FAILED : SEGMENT_STORED;
+    s->has_failed |= s->error != 0;
+    if (lacks_space(s)) f->scarce_until_us = io_now_us(f->io) + SCARCE_US;
     if (s->error) return;
     f->stats.bytes_written += written_bytes(s);
     s->since_us = 0;
     leave_memory(s);
+    retry_for_space(f);
 }
 
 static void begin_write(struct segment *s) {
@@ -178,15 +206,31 @@ static void begin_write(struct segment *s) {
     io_job_submit(s->file->io, &s->job, IO_LANE_VALUES, write_on_helper, on_written);
 }
 
-void segments_seal(struct segments *f) {
+/* One at a time, or each of the writes could take a part of the free space. */
+static void retry_for_space(struct segments *f) {
+    struct segment *first = NULL;
+    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_SLOTS; i++) {
+        struct segment *s = f->unwritten[i];
+        if (s && s->state == SEGMENT_WRITING) return;
+        if (s && first == NULL && lacks_space(s)) first = s;
+    }
+    if (first) begin_write(first);
+}
+
+static void seal(struct segments *f, bool is_cleaner) {
     struct segment *s = f->open;
-    for (size_t i = 0; f->open && i < SEGMENTS_UNWRITTEN_MAX; i++) {
+    if (unwritten_count(f) >= SEGMENTS_UNWRITTEN_MAX && !(is_cleaner && writes_await_cleaner(f))) return;
+    for (size_t i = 0; f->open && i < SEGMENTS_UNWRITTEN_SLOTS; i++) {
         if (f->unwritten[i]) continue;
         memset(s->buffer + s->length, 0, written_bytes(s) - s->length);
         f->unwritten[i] = s;
         f->open = NULL;
         begin_write(s);
     }
+}
+
+void segments_seal(struct segments *f) {
+    seal(f, false);
 }
 
 bool segments_write_blocking(struct segments *f) {
@@ -202,9 +246,12 @@ bool segments_write_blocking(struct segments *f) {
 }
 
 void segments_tick(struct segments *f) {
-    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_MAX; i++) {
+    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_SLOTS; i++)
+        if (f->unwritten[i]) segment_return_if_empty(f->unwritten[i]);
+    retry_for_space(f);
+    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_SLOTS; i++) {
         struct segment *s = f->unwritten[i];
-        if (s && s->state == SEGMENT_FAILED && !segment_return_if_empty(s)) begin_write(s);
+        if (s && s->state == SEGMENT_FAILED && !lacks_space(s)) begin_write(s);
     }
     free_spare(f);
 }
@@ -237,8 +284,9 @@ enum append_result segments_append(struct segments *f, struct slice record, uint
     must(record.len <= f->segment_bytes);
     if (!is_cleaner && segments_occupied(f) + record.len > segments_capacity(f->limit, f->segment_bytes))
         return APPEND_FULL;
+    if (!is_cleaner && unwritten_count(f) > SEGMENTS_UNWRITTEN_MAX) return APPEND_LATER;
     if (f->open && (f->open->length + record.len > f->segment_bytes || f->open->index >= f->limit)) {
-        segments_seal(f);
+        seal(f, is_cleaner);
         if (f->open) return APPEND_LATER;
     }
     enum append_result result = f->open ? APPEND_DONE : open_segment(f, is_cleaner);
@@ -280,9 +328,11 @@ static void return_on_helper(struct io_job *job) {
 
 static void on_returned(struct io_job *job) {
     struct segment *s = LIST_OWNER(job, struct segment, job);
-    s->file->returning--;
-    if (s->file->cutting == s) s->file->cutting = NULL;
+    struct segments *f = s->file;
+    f->returning--;
+    if (f->cutting == s) f->cutting = NULL;
     destroy_segment(s);
+    retry_for_space(f);
 }
 
 /* Where the file can end without `s`; UINT32_MAX if a later segment stays. */

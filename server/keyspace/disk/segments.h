@@ -34,10 +34,13 @@ struct segment {
     uint32_t
         cut_at; /* when returning: the index at which the file is to end; UINT32_MAX: it keeps its size */
     int error;  /* the job's */
+    bool has_failed; /* a write of it, at any time */
     struct io_job job;
 };
 
 #define SEGMENTS_UNWRITTEN_MAX 2 /* besides the open one */
+/* On a full file system, the cleaner has to empty a segment before it can write one. */
+#define SEGMENTS_UNWRITTEN_SLOTS (SEGMENTS_UNWRITTEN_MAX + CLEANER_SEGMENTS)
 
 struct segments {
     /* Set by the owner. */
@@ -60,11 +63,12 @@ struct segments {
     struct link reads; /* see record_read.h: those in flight, the oldest first */
     struct link queued_reads;
     size_t read_count, read_bytes; /* in flight */
-    struct segment *unwritten[SEGMENTS_UNWRITTEN_MAX];
+    struct segment *unwritten[SEGMENTS_UNWRITTEN_SLOTS];
     uint32_t returning;            /* so many are */
     const struct segment *cutting; /* the one of them that shortens the file, or NULL */
     uint64_t made, record_bytes;   /* segments so far; the lengths of all that exist */
     int write_error;               /* of the latest write; 0: it succeeded */
+    int64_t scarce_until_us;       /* some time after a write has found the file system full */
     char *spare;                   /* owned: a buffer */
     size_t buffer_bytes;           /* of all buffers, including those of reads */
     struct segment_stats {
@@ -110,6 +114,8 @@ enum append_result segments_append(struct segments *f, struct slice record, uint
 void segments_set_limit(struct segments *f, uint32_t limit);
 /* Whether few indexes are left for segments_append. */
 bool segments_run_short(const struct segments *f);
+/* Whether the file system was full lately. */
+bool segments_space_is_scarce(const struct segments *f);
 /* Begins to write the open segment, if it may. */
 void segments_seal(struct segments *f);
 /* The same for a script, during which no job can end. Returns whether it has written one. */

@@ -209,6 +209,19 @@ static void failed_segments_serve_reads_until_they_are_written(void **state) {
     assert_true(is_readable(b->cold[0]) && b->file.stats.reads == 1);
 }
 
+static void a_failure_ends_with_its_segments(void **state) {
+    struct bench *b = *state;
+    sim_scratch_set_faults(b->file.io, (struct sim_scratch_faults){.failing_writes = 1000});
+    fill(b, false);
+    free_values(b, 0);
+    segments_tick(&b->file);
+    settle(b);
+    sim_scratch_set_faults(b->file.io, (struct sim_scratch_faults){0});
+    assert_int_equal(append(b, false), APPEND_DONE);
+    assert_true(segments_have_jobs(&b->file));
+    assert_null(segments_failure(&b->file));
+}
+
 static void a_write_that_never_ends_counts_as_failing(void **state) {
     struct bench *b = *state;
     sim_disk_stand_still(b->file.io, true);
@@ -291,6 +304,7 @@ int main(void) {
         cmocka_unit_test(no_changed_or_cut_record_is_accepted),
         WITH_FILE(a_full_file_has_room_for_the_cleaner_alone),
         WITH_FILE(failed_segments_serve_reads_until_they_are_written),
+        WITH_FILE(a_failure_ends_with_its_segments),
         WITH_FILE(a_write_that_never_ends_counts_as_failing),
         WITH_FILE(a_segment_stays_under_its_reader),
         WITH_FILE(a_copy_is_found_once_and_not_in_a_later_segment),

@@ -1,0 +1,51 @@
+"""Deletions give space back on a file system that has no free block, and writes go on."""
+import contextlib
+import shutil
+
+import pytest
+from lib import wait_until
+from lib.disk_states import SMALL_DISK, VALUE_BYTES, assert_values, fail_writes, fill_beyond_memory, fill_until_refused
+
+OPTIONS = [*SMALL_DISK, "--maxdisk", "100mb"]
+
+
+def field(server, name):
+    return server.info("memory")[name]
+
+
+def take_free_space(folder):
+    with open(folder / "other", "ab", buffering=0) as file, contextlib.suppress(OSError):
+        while file.write(bytes(1 << 20)):
+            pass
+
+
+@pytest.mark.parametrize("quarters", [1, 3])
+def test_scattered_deletions_free_space(sandbox, network, quarters):
+    disk = sandbox.server(start=False)
+    network.mount_small_disk(disk, "60m")
+    server = sandbox.server(*OPTIONS, "--disk-dir", disk.folder)
+    client = server.client()
+    values = fill_beyond_memory(client, 50)
+    take_free_space(disk.folder)
+    fill_until_refused(client)
+    deleted = [key for number, key in enumerate(values) if number % 4 < quarters]
+    client.delete(*deleted)
+    for key in deleted:
+        del values[key]
+    wait_until(lambda: shutil.disk_usage(disk.folder).free > len(deleted) * VALUE_BYTES // 2, "space has returned")
+    wait_until(lambda: field(server, "disk_status") == "ok", "the disk takes writes")
+    assert_values(client, {**values, **fill_beyond_memory(client, 3)})
+
+
+def test_empty_segments_return_while_the_cleaner_cannot_write(sandbox):
+    server = sandbox.server(*OPTIONS)
+    client = server.client()
+    keys = list(fill_beyond_memory(client, 50))
+    fail_writes(server)
+    fill_until_refused(client)
+    reads = field(server, "disk_reads")
+    client.delete(*(key for number, key in enumerate(keys[:2000]) if number % 4))
+    wait_until(lambda: field(server, "disk_reads") > reads, "the cleaner has begun")
+    before = field(server, "disk_file_bytes")
+    client.delete(*keys[1000:1400])
+    wait_until(lambda: field(server, "disk_file_bytes") < before - 300 * VALUE_BYTES, "space has returned")
