@@ -51,6 +51,13 @@ class Sync:
         wait_until(lambda: not self.files(), "the file is closed")
 
 
+def test_a_small_buffer_limit_does_not_prevent_the_file(sandbox):
+    sync = Sync(sandbox, "--replica-full-sync-buffer-limit", "1mb")
+    wait_until(lambda: sync.client.set("busy", os.urandom(WRITE_BYTES)) and sync.files(), "the writes go to a file")
+    sync.hurry()
+    sync.assert_complete()
+
+
 @pytest.mark.parametrize("event", ["nothing", "a full file", "no room", "damage", "a lost link", "a stop"])
 def test_writes_do_not_fill_the_machine(sandbox, event):
     maxdisk = {"a full file": "50mb", "no room": 3 * shutil.disk_usage(sandbox.folder).free}.get(event, "100mb")

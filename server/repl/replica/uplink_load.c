@@ -68,7 +68,7 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
 bool uplink_sync_buffer_is_full(const struct uplink *u) {
     const struct keyspace *ks = u->parts.keyspace;
     uint64_t bytes = uplink_sync_buffer_bytes(u), limit = u->parts.conf->sync_buffer_max;
-    if (u->queue && uplink_queue_takes_more(u)) return false;
+    if (u->queue ? uplink_queue_takes_more(u) : ks->disk && !u->queue_failed) return false;
     if (limit) return bytes > limit;
     return ks->disk && bytes > disk_excess_bytes_max(ks) && cold_values_buffers_fill_machine(ks);
 }
