@@ -398,7 +398,9 @@ static void on_second(struct io_timer *timer) {
 bool repl_replicates_scripts(const void *owner) {
     const struct repl *r = owner;
     LIST_FOR(it, tmp, &r->replicas.all) {
-        if (LIST_OWNER(it, const struct replica, link)->capa_frames) return true;
+        const struct replica *replica = LIST_OWNER(it, const struct replica, link);
+        /* A Torc replica leaves out "frames" after its sync buffer has overflowed. */
+        if (replica->capa_frames || replica->keeps_transactions) return true;
     }
     return false;
 }

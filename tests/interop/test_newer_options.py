@@ -262,6 +262,8 @@ def test_full_sync_buffer_limit(sandbox):
     replica = sandbox.server("--replica-full-sync-buffer-limit", "64kb", "--replicaof", primary.host, primary.port)
     wait_until(lambda: client.set("big", "x" * 10000) and "exceed replica-full-sync-buffer-limit" in replica.log(), "the limit is hit")
     wait_until(lambda: client.incr("count") and replica.follows(primary), "the second attempt succeeds")
+    sha = client.script_load("return 1")
+    wait_until(lambda: replica.run("SCRIPT", "EXISTS", sha) == [1], "scripts are still replicated")
     assert client.wait(1, int(TIMEOUT_S * 1000)) == 1
     assert replica.run("DEBUG", "DIGEST") == primary.run("DEBUG", "DIGEST")
     assert 64 << 10 < replica.info("replication")["replica_full_sync_buffer_peak"] < 1 << 20
