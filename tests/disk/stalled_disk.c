@@ -1,5 +1,7 @@
 /* For LD_PRELOAD, with epoll: reads of a file without a name stall while the file "reads-stall" exists in the
- * working folder, and writes while "writes-stall" does. With "reads-lag", each read takes 150 ms. */
+ * working folder, and writes while "writes-stall" does. With "reads-lag", each read takes 150 ms. With
+ * "writes-fail", each write finds no space. */
+#include <errno.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -18,5 +20,9 @@ ssize_t pread(int fd, void *buf, size_t nbytes, off_t offset) {
 
 ssize_t pwrite(int fd, const void *buf, size_t n, off_t offset) {
     stall(fd, "writes-stall");
+    if (access("writes-fail", F_OK) == 0) {
+        errno = ENOSPC;
+        return -1;
+    }
     return syscall(SYS_pwrite64, fd, buf, n, offset);
 }

@@ -1,5 +1,7 @@
 """Deletions give space back on a file system that has no free block, and writes go on."""
 import contextlib
+import os
+import pathlib
 import shutil
 
 import pytest
@@ -25,7 +27,11 @@ def test_scattered_deletions_free_space(sandbox, network, quarters):
     network.mount_small_disk(disk, "60m")
     server = sandbox.server(*OPTIONS, "--disk-dir", disk.folder)
     client = server.client()
-    values = fill_beyond_memory(client, 50)
+    # These fill a segment less than the later values do, so one emptied segment is too little for a write.
+    values = {"old%d" % number: os.urandom(VALUE_BYTES + 2000) for number in range(2200)}
+    for key, value in values.items():
+        client.set(key, value)
+    values |= fill_beyond_memory(client, 8)
     take_free_space(disk.folder)
     fill_until_refused(client)
     deleted = [key for number, key in enumerate(values) if number % 4 < quarters]
@@ -35,6 +41,20 @@ def test_scattered_deletions_free_space(sandbox, network, quarters):
     wait_until(lambda: shutil.disk_usage(disk.folder).free > len(deleted) * VALUE_BYTES // 2, "space has returned")
     wait_until(lambda: field(server, "disk_status") == "ok", "the disk takes writes")
     assert_values(client, {**values, **fill_beyond_memory(client, 3)})
+
+
+def test_the_cleaner_uses_free_memory_if_other_files_take_the_space(sandbox):
+    server = sandbox.server(*OPTIONS, env={"LD_PRELOAD": sandbox.preload_library(pathlib.Path(__file__).with_name("stalled_disk.c"))})
+    client = server.client()
+    values = dict(list(fill_beyond_memory(client, 40).items())[::16])
+    (server.folder / "writes-fail").touch()
+    fill_until_refused(client)
+    client.delete(*{key.decode() for key in client.keys()} - set(values))
+    wait_until(lambda: field(server, "disk_file_bytes") < 4 << 20, "space has returned")
+    assert_values(client, values)
+    (server.folder / "writes-fail").unlink()
+    wait_until(lambda: field(server, "disk_status") == "ok", "the disk takes writes")
+    assert_values(client, values | fill_beyond_memory(client, 20))
 
 
 def test_empty_segments_return_while_the_cleaner_cannot_write(sandbox):

@@ -6,6 +6,7 @@
  * segment is returned when that is freed. One that stays live because it is damaged is tried again after a
  * rest. */
 #include "server/keyspace/disk/cleaner.h"
+#include "server/keyspace/background/evict.h"
 #include "server/keyspace/disk/cold_walk.h"
 #include "server/keyspace/disk/residents.h"
 #include "server/keyspace/disk/segment_scan.h"
@@ -83,6 +84,13 @@ static bool look_at_window(struct disk *d) {
 
 /* --- emptying a segment --- */
 
+/* The cleaner's buffers are used up if other files took the space that it freed. Deletions free memory too.
+ */
+static bool falls_back_on_memory(const struct disk *d, bool is_beyond) {
+    if (is_beyond) return segments_failure(&d->file) != NULL;
+    return segments_await_cleaner(&d->file) && evict_lasting_bytes(d->keyspace) < d->keyspace->disk_limit;
+}
+
 /* Returns false if it has to wait for room. A key may share its record with a snapshot's copy. */
 static bool move_record(struct disk *d, struct slice record, struct cold_place place) {
     struct segments *f = &d->file;
@@ -96,7 +104,7 @@ static bool move_record(struct disk *d, struct slice record, struct cold_place p
         is_beyond && segments_occupied(f) > segments_capacity(f->limit, f->segment_bytes)
             ? APPEND_FULL
             : segments_append(f, record, cold_record_checksum(record) ^ segment_of(place)->salt, true, &to);
-    if (result == APPEND_LATER && !(is_beyond && segments_failure(f))) return false;
+    if (result == APPEND_LATER && !falls_back_on_memory(d, is_beyond)) return false;
     if (result == APPEND_DONE) {
         cold_walk_move_record(d->walk, place, to);
         d->stats.cleaned_bytes += record.len;

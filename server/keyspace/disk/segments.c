@@ -66,8 +66,10 @@ static void leave_memory(struct segment *s) {
     struct segments *f = s->file;
     if (s->buffer) segments_return_buffer(f, s->buffer);
     s->buffer = NULL;
-    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_SLOTS; i++)
-        if (f->unwritten[i] == s) f->unwritten[i] = NULL;
+    uint32_t kept = 0;
+    for (size_t i = 0; i < f->unwritten_count; i++)
+        if (f->unwritten[i] != s) f->unwritten[kept++] = f->unwritten[i];
+    f->unwritten_count = kept;
 }
 
 static void destroy_segment(struct segment *s) {
@@ -142,25 +144,23 @@ static bool lacks_space(const struct segment *s) {
     return s->state == SEGMENT_FAILED && (s->error == ENOSPC || s->error == EDQUOT);
 }
 
-static size_t unwritten_count(const struct segments *f) {
-    size_t count = 0;
-    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_SLOTS; i++)
-        count += f->unwritten[i] != NULL;
-    return count;
+static struct segment *oldest_without_space(const struct segments *f) {
+    for (size_t i = 0; i < f->unwritten_count; i++)
+        if (lacks_space(f->unwritten[i])) return f->unwritten[i];
+    return NULL;
 }
 
-/* Whether no write can succeed before the cleaner has emptied another segment. */
-static bool writes_await_cleaner(const struct segments *f) {
-    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_SLOTS; i++)
-        if (f->unwritten[i] && !lacks_space(f->unwritten[i])) return false;
-    return f->returning == 0;
+bool segments_await_cleaner(const struct segments *f) {
+    for (size_t i = 0; i < f->unwritten_count; i++)
+        if (!lacks_space(f->unwritten[i])) return false;
+    return f->unwritten_count && f->returning == 0;
 }
 
 const char *segments_failure(const struct segments *f) {
-    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_SLOTS; i++) {
+    for (size_t i = 0; i < f->unwritten_count; i++) {
         const struct segment *s = f->unwritten[i];
-        if (s && s->has_failed && f->write_error) return strerror(f->write_error);
-        if (s && io_now_us(f->io) - s->since_us > STALL_US) return "A write has not ended for 10 seconds";
+        if (s->has_failed && f->write_error) return strerror(f->write_error);
+        if (io_now_us(f->io) - s->since_us > STALL_US) return "A write has not ended for 10 seconds";
     }
     return NULL;
 }
@@ -187,8 +187,9 @@ static void on_written(struct io_job *job) {
                     "Values cannot be written to disk: %s. They stay in memory, and writes are refused when "
                     "that is full. Free some space, or lower maxdisk",
                     strerror(s->error));
-    if (!s->error && f->write_error) log_notice(f->log, "Values are written to disk again");
-    f->write_error = s->error;
+    bool has_recovered = !s->error && f->write_error && !oldest_without_space(f);
+    if (has_recovered) log_notice(f->log, "Values are written to disk again");
+    if (s->error || has_recovered) f->write_error = s->error;
     f->stats.write_errors += s->error != 0;
     s->state = s->error ? SEGMENT_FAILED : SEGMENT_STORED;
     s->has_failed |= s->error != 0;
@@ -206,27 +207,31 @@ static void begin_write(struct segment *s) {
     io_job_submit(s->file->io, &s->job, IO_LANE_VALUES, write_on_helper, on_written);
 }
 
-/* One at a time, or each of the writes could take a part of the free space. */
+/* One at a time and in order, or each of the writes could keep a part of the free space. */
 static void retry_for_space(struct segments *f) {
-    struct segment *first = NULL;
-    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_SLOTS; i++) {
-        struct segment *s = f->unwritten[i];
-        if (s && s->state == SEGMENT_WRITING) return;
-        if (s && first == NULL && lacks_space(s)) first = s;
-    }
-    if (first) begin_write(first);
+    for (size_t i = 0; i < f->unwritten_count; i++)
+        if (f->unwritten[i]->state == SEGMENT_WRITING) return;
+    struct segment *s = oldest_without_space(f);
+    if (s) begin_write(s);
 }
 
 static void seal(struct segments *f, bool is_cleaner) {
     struct segment *s = f->open;
-    if (unwritten_count(f) >= SEGMENTS_UNWRITTEN_MAX && !(is_cleaner && writes_await_cleaner(f))) return;
-    for (size_t i = 0; f->open && i < SEGMENTS_UNWRITTEN_SLOTS; i++) {
-        if (f->unwritten[i]) continue;
-        memset(s->buffer + s->length, 0, written_bytes(s) - s->length);
-        f->unwritten[i] = s;
-        f->open = NULL;
+    bool awaits_space = segments_await_cleaner(f);
+    if (s == NULL || f->unwritten_count >=
+                         (is_cleaner && awaits_space ? SEGMENTS_UNWRITTEN_SLOTS : SEGMENTS_UNWRITTEN_MAX))
+        return;
+    memset(s->buffer + s->length, 0, written_bytes(s) - s->length);
+    f->unwritten[f->unwritten_count++] = s;
+    f->open = NULL;
+    if (f->unwritten_count <= SEGMENTS_UNWRITTEN_MAX) {
         begin_write(s);
+        return;
     }
+    s->state = SEGMENT_FAILED; /* retry_for_space gives it its turn */
+    s->error = ENOSPC;
+    s->has_failed = true;
+    s->since_us = io_now_us(f->io);
 }
 
 void segments_seal(struct segments *f) {
@@ -246,12 +251,12 @@ bool segments_write_blocking(struct segments *f) {
 }
 
 void segments_tick(struct segments *f) {
-    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_SLOTS; i++)
-        if (f->unwritten[i]) segment_return_if_empty(f->unwritten[i]);
+    for (size_t i = f->unwritten_count; i > 0; i--)
+        segment_return_if_empty(f->unwritten[i - 1]);
     retry_for_space(f);
-    for (size_t i = 0; i < SEGMENTS_UNWRITTEN_SLOTS; i++) {
+    for (size_t i = 0; i < f->unwritten_count; i++) {
         struct segment *s = f->unwritten[i];
-        if (s && s->state == SEGMENT_FAILED && !lacks_space(s)) begin_write(s);
+        if (s->state == SEGMENT_FAILED && !lacks_space(s)) begin_write(s);
     }
     free_spare(f);
 }
@@ -284,7 +289,7 @@ enum append_result segments_append(struct segments *f, struct slice record, uint
     must(record.len <= f->segment_bytes);
     if (!is_cleaner && segments_occupied(f) + record.len > segments_capacity(f->limit, f->segment_bytes))
         return APPEND_FULL;
-    if (!is_cleaner && unwritten_count(f) > SEGMENTS_UNWRITTEN_MAX) return APPEND_LATER;
+    if (!is_cleaner && f->unwritten_count > SEGMENTS_UNWRITTEN_MAX) return APPEND_LATER;
     if (f->open && (f->open->length + record.len > f->segment_bytes || f->open->index >= f->limit)) {
         seal(f, is_cleaner);
         if (f->open) return APPEND_LATER;

@@ -62,12 +62,13 @@ struct segments {
     struct segment *open;
     struct link reads; /* see record_read.h: those in flight, the oldest first */
     struct link queued_reads;
-    size_t read_count, read_bytes; /* in flight */
-    struct segment *unwritten[SEGMENTS_UNWRITTEN_SLOTS];
+    size_t read_count, read_bytes;                       /* in flight */
+    struct segment *unwritten[SEGMENTS_UNWRITTEN_SLOTS]; /* the oldest first */
+    uint32_t unwritten_count;
     uint32_t returning;            /* so many are */
     const struct segment *cutting; /* the one of them that shortens the file, or NULL */
     uint64_t made, record_bytes;   /* segments so far; the lengths of all that exist */
-    int write_error;               /* of the latest write; 0: it succeeded */
+    int write_error;               /* of the latest failed write; 0: writes succeed again */
     int64_t scarce_until_us;       /* some time after a write has found the file system full */
     char *spare;                   /* owned: a buffer */
     size_t buffer_bytes;           /* of all buffers, including those of reads */
@@ -116,6 +117,8 @@ void segments_set_limit(struct segments *f, uint32_t limit);
 bool segments_run_short(const struct segments *f);
 /* Whether the file system was full lately. */
 bool segments_space_is_scarce(const struct segments *f);
+/* Whether no write can succeed before the cleaner has emptied another segment. */
+bool segments_await_cleaner(const struct segments *f);
 /* Begins to write the open segment, if it may. */
 void segments_seal(struct segments *f);
 /* The same for a script, during which no job can end. Returns whether it has written one. */
