@@ -15,6 +15,12 @@ def field(server, name):
     return server.info("memory")[name]
 
 
+def has_stopped_cleaning(server):
+    before = server.info("memory")
+    wait_until(lambda: field(server, "disk_write_errors") > before["disk_write_errors"] + 1, "the writes were tried again")
+    return field(server, "disk_file_bytes") == before["disk_file_bytes"]
+
+
 def take_free_space(folder):
     with open(folder / "other", "ab", buffering=0) as file, contextlib.suppress(OSError):
         while file.write(bytes(1 << 20)):
@@ -43,14 +49,17 @@ def test_scattered_deletions_free_space(sandbox, network, quarters):
     assert_values(client, {**values, **fill_beyond_memory(client, 3)})
 
 
-def test_the_cleaner_uses_free_memory_if_other_files_take_the_space(sandbox):
+@pytest.mark.parametrize("fits", [True, False])
+def test_the_cleaner_uses_free_memory_if_other_files_take_the_space(sandbox, fits):
     server = sandbox.server(*OPTIONS, env={"LD_PRELOAD": sandbox.preload_library(pathlib.Path(__file__).with_name("stalled_disk.c"))})
     client = server.client()
-    values = dict(list(fill_beyond_memory(client, 40).items())[::16])
+    values = dict(list(fill_beyond_memory(client, 40).items())[::16 if fits else 3])
     (server.folder / "writes-fail").touch()
     fill_until_refused(client)
     client.delete(*{key.decode() for key in client.keys()} - set(values))
-    wait_until(lambda: field(server, "disk_file_bytes") < 4 << 20, "space has returned")
+    wait_until(lambda: field(server, "disk_file_bytes") < (4 if fits else 30) << 20, "space has returned")
+    wait_until(lambda: has_stopped_cleaning(server), "the cleaner has stopped")
+    values |= fill_beyond_memory(client, 1)
     assert_values(client, values)
     (server.folder / "writes-fail").unlink()
     wait_until(lambda: field(server, "disk_status") == "ok", "the disk takes writes")

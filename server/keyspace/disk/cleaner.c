@@ -16,6 +16,7 @@
 #define WINDOW        2048
 #define DEAD_SEGMENTS 2 /* so much dead space is never worth a cleaning */
 #define GAIN_SHARE    8 /* of a segment's length must be dead */
+#define WRITERS_SHARE 4 /* of the memory is left to writers on a full file system */
 #define REST_US       5000000
 
 /* --- choosing --- */
@@ -84,11 +85,12 @@ static bool look_at_window(struct disk *d) {
 
 /* --- emptying a segment --- */
 
-/* The cleaner's buffers are used up if other files took the space that it freed. Deletions free memory too.
- */
+/* The cleaner's buffers are used up if other files took the space that it freed. */
 static bool falls_back_on_memory(const struct disk *d, bool is_beyond) {
     if (is_beyond) return segments_failure(&d->file) != NULL;
-    return segments_await_cleaner(&d->file) && evict_lasting_bytes(d->keyspace) < d->keyspace->disk_limit;
+    int64_t limit = d->keyspace->disk_limit;
+    return segments_await_cleaner(&d->file) &&
+           evict_lasting_bytes(d->keyspace) < limit - limit / WRITERS_SHARE;
 }
 
 /* Returns false if it has to wait for room. A key may share its record with a snapshot's copy. */
