@@ -57,7 +57,7 @@ def test_the_cleaner_uses_free_memory_if_other_files_take_the_space(sandbox, fit
     (server.folder / "writes-fail").touch()
     fill_until_refused(client)
     client.delete(*{key.decode() for key in client.keys()} - set(values))
-    wait_until(lambda: field(server, "disk_file_bytes") < (4 if fits else 30) << 20, "space has returned")
+    wait_until(lambda: field(server, "disk_file_bytes") < (4 if fits else 25) << 20, "space has returned")
     wait_until(lambda: has_stopped_cleaning(server), "the cleaner has stopped")
     values |= fill_beyond_memory(client, 1)
     assert_values(client, values)
