@@ -80,8 +80,10 @@ def test_a_scan_at_the_primary_does_not_cool_the_replica(sandbox):
     replica.follow(primary)
     client = primary.client()
     fill(client)
+    wait_until_caught_up(primary, replica)
     read_until_warm(client, [replica])
-    for first in range(0, KEYS, 1000):
+    # The last keys fill the primary's memory. Read within a second, they look as recent as the hot ones until the next round.
+    for first in range(0, KEYS - 6000, 1000):
         read(client, range(first, first + 1000))
         read(client, HOT)
     assert fetches_for_hot_keys(replica) < len(HOT) / 5
