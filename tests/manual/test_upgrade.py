@@ -54,13 +54,19 @@ def load(deployment, prefix):
     return Counters(deployment, 4, prefix, pause_s=0.002)
 
 
+def errors_so_far(counters):
+    return [error for thread in counters.threads for error in thread.errors]
+
+
 def test_upgrade_and_rollback_disturb_no_client(sandbox, old):
-    """Clients see no error but the one that the page names, all members keep their ids, and shared settings survive."""
+    """Clients see no error but those that the manual names, all members keep their ids, and shared settings survive."""
     deployment, operator = start_released(sandbox, old.folder)
     ids = deployment.record().ids()
     with load(deployment, "old:") as old_clients:
         operator.follow(*old.upgrade)
         assert_all_run(deployment, sandbox.build)
+        # An old primary ends 200 ms after its handover, even if it still owes replies.
+        cut_off = collections.Counter(error for error in errors_so_far(old_clients) if "it closed the connection" in error)
         deployment.ctl_program = sandbox.program("torc-ctl")
         if old.is_first:
             operator.follow(*page_blocks("old-releases.md", "Upgrade from 0.1.0"))
@@ -75,7 +81,7 @@ def test_upgrade_and_rollback_disturb_no_client(sandbox, old):
             new_clients.wait_for_progress()
     old_clients.assert_nothing_lost()
     # The old proxy gives a replaced primary only 300 ms to answer.
-    assert [error for error in old_clients.errors if "was replaced" not in str(error)] == []
+    assert [error for error in collections.Counter(errors_so_far(old_clients)) - cut_off if "was replaced" not in error] == []
     if not old_clients.errors:
         old_clients.assert_undisturbed()
     new_clients.assert_undisturbed()
