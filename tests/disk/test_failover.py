@@ -75,14 +75,14 @@ def test_hints_pass_down_a_chain_over_tls_and_leave_the_stream_alone(sandbox):
     wait_until(lambda: not askers(servers[1]), "a primary asks no longer")
 
 
-def test_a_scan_at_the_primary_does_not_cool_the_replica(sandbox):
+def test_a_scan_of_cold_keys_at_the_primary_does_not_cool_the_replica(sandbox):
     primary, replica = sandbox.server(*SMALL), sandbox.server(*SMALL)
     replica.follow(primary)
     client = primary.client()
     fill(client)
     wait_until_caught_up(primary, replica)
     read_until_warm(client, [replica])
-    # The last keys fill the primary's memory. Read within a second, they look as recent as the hot ones until the next round.
+    # It skips the keys in the primary's memory. Read within a second, those look as recent as the hot ones until the next round.
     for first in range(0, KEYS - 6000, 1000):
         read(client, range(first, first + 1000))
         read(client, HOT)

@@ -66,7 +66,8 @@ def test_upgrade_and_rollback_disturb_no_client(sandbox, old):
         operator.follow(*old.upgrade)
         assert_all_run(deployment, sandbox.build)
         # An old primary ends 200 ms after its handover, even if it still owes replies.
-        cut_off = collections.Counter(error for error in errors_so_far(old_clients) if "it closed the connection" in error)
+        cut_off = collections.Counter(error for error in errors_so_far(old_clients) if "closed the connection" in error or "reset by" in error)
+        assert sum(cut_off.values()) <= 3 * len(old_clients.threads)
         deployment.ctl_program = sandbox.program("torc-ctl")
         if old.is_first:
             operator.follow(*page_blocks("old-releases.md", "Upgrade from 0.1.0"))
