@@ -248,6 +248,7 @@ static const char *give_up_waiting(struct merge *m, uint64_t ticks) {
     LIST_FOR(at, next, &m->waiting) {
         struct bundle *b = bundle_at(at);
         if (m->ticks - b->since_tick < ticks) break;
+        if (b->is_overdue) continue;
         b->is_overdue = true;
         FOR_PARTS(p, b) {
             if (p->has_ended || p->feed->is_late) continue;
@@ -310,13 +311,27 @@ static struct part *find_equivalent(struct bundle *b, const struct merge_feed *f
     return NULL;
 }
 
+/* A late part makes its bundle wait again, but not for missing parts. */
+static void enqueue(struct merge *m, struct part *p) {
+    struct bundle *b = p->bundle;
+    if (b->is_delivered && is_certain(p)) {
+        FOR_PARTS(each, b) m->bytes += each->messages.len;
+        b->is_delivered = false;
+        b->is_overdue = true;
+        b->since_tick = m->ticks;
+        list_remove(&b->link);
+        list_append(&m->waiting, &b->link);
+    }
+    if (!b->is_delivered && !list_linked(&p->in_queue)) list_append(&p->feed->queue, &p->in_queue);
+}
+
 static struct part *arrive(struct merge *m, struct merge_feed *feed, int64_t stamp, bool is_relayed) {
     struct bundle *b = bundle_of(m, stamp);
     struct part *p = find_equivalent(b, feed, is_relayed);
     if (p && !p->has_ended && !list_linked(&p->in_queue) && p->messages.len == 0 && p->feed->marked != p)
         p->feed = feed;
     p = part_of(b, feed, is_relayed);
-    if (!p->bundle->is_delivered && !list_linked(&p->in_queue)) list_append(&feed->queue, &p->in_queue);
+    enqueue(m, p);
     return p;
 }
 
@@ -346,13 +361,9 @@ static void expect_parts(struct merge *m, struct bundle *b, struct slice names) 
 }
 
 static void end_part(struct merge *m, struct part *p) {
-    struct bundle *b = p->bundle;
     p->has_ended = true;
     p->feed->is_late = false;
-    if (b->is_delivered) {
-        deliver_certain(m, b);
-        destroy_if_ended(m, b);
-    }
+    enqueue(m, p);
     advance(m);
 }
 
@@ -381,8 +392,11 @@ void merge_take_other(struct merge *m, struct merge_feed *feed, struct slice pus
 bool merge_take_message(struct merge *m, struct merge_feed *feed, struct slice message) {
     struct part *p = feed->marked;
     feed->marked = NULL;
-    if (p ? p->bundle->is_delivered && is_certain(p) : list_empty(&feed->queue)) return false;
-    if (p) buf_append(&p->messages, &(struct held){feed->position, message.len}, sizeof(struct held));
+    if (p == NULL && list_empty(&feed->queue)) return false;
+    if (p) {
+        enqueue(m, p); /* its bundle may have been delivered since the mark */
+        buf_append(&p->messages, &(struct held){feed->position, message.len}, sizeof(struct held));
+    }
     buf_append_slice(p ? &p->messages : &queued_at(feed->queue.prev)->followers, message);
     if (p && p->bundle->is_delivered) return true;
     m->bytes += message.len + (p ? sizeof(struct held) : 0);
@@ -393,7 +407,7 @@ bool merge_take_message(struct merge *m, struct merge_feed *feed, struct slice m
 static void add_ended_part(struct merge *m, struct merge_feed *feed, int64_t stamp) {
     struct part *p = part_of(bundle_of(m, stamp), feed, false);
     p->has_ended = p->bundle->is_takeover = true;
-    if (!p->bundle->is_delivered && !list_linked(&p->in_queue)) list_append(&feed->queue, &p->in_queue);
+    enqueue(m, p);
 }
 
 /* The takeover is an empty bundle. In a circle, an older bundle may pass it, because that began before any

@@ -11,7 +11,8 @@
  *
  * A part that has not ended may still be lost in a failover, and be applied again or never. So its messages
  * are delivered only after its end, and are dropped with its feed. A bundle waits a second at most. Then it
- * goes without the missing parts, and their feeds are not waited for until they end a part again. */
+ * goes without the missing parts, and their feeds are not waited for until they end a part again. A late
+ * part waits in its feed's queue like any other, but later messages may pass it until it ends. */
 #ifndef TORC_PROXY_MERGE_H
 #define TORC_PROXY_MERGE_H
 

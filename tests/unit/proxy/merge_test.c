@@ -57,6 +57,12 @@ static void end(struct rig *r, int feed, int stamp, const char *parts) {
     mark(r, feed, "end", stamp, false, '+', parts);
 }
 
+static void relayed_part(struct rig *r, int feed, int stamp, char letter, const char *parts) {
+    mark(r, feed, "next", stamp, true, ':', "1");
+    plain(r, feed, letter);
+    mark(r, feed, "end", stamp, true, '+', parts);
+}
+
 static void tick(struct rig *r, int times) {
     while (times--)
         merge_tick(&r->merge);
@@ -149,6 +155,59 @@ static void test_a_late_feed_is_waited_for_once(void **state) {
     assert_heard(r, "pqrstu");
 }
 
+/* Bundles 1 and 2 go without their parts on A. Those then arrive behind bundle 3, which still waits. */
+static void test_a_late_feed_keeps_its_order(void **state) {
+    struct rig *r = *state;
+    end(r, B, 1, "@a b ");
+    end(r, B, 2, "a b ");
+    tick(r, WAIT_TICKS);
+    end(r, A, 3, "a c ");
+    plain(r, A, 'p');
+    relayed_part(r, A, 1, 'q', "@a b ");
+    next(r, A, 2, "2", 's');
+    next(r, A, 2, "1", 'r');
+    end(r, A, 2, "a b ");
+    plain(r, A, 't');
+    assert_heard(r, "");
+    end(r, C, 3, "a c ");
+    assert_heard(r, "pqrst");
+}
+
+/* Bundles 2 and 3 wait in a circle, and the late part of bundle 1 is between them. */
+static void test_a_circle_does_not_skip_a_late_part(void **state) {
+    struct rig *r = *state;
+    end(r, B, 1, "@a b ");
+    tick(r, WAIT_TICKS);
+    end(r, A, 3, "a b ");
+    end(r, B, 2, "@a b ");
+    relayed_part(r, A, 1, 'p', "@a b ");
+    relayed_part(r, A, 2, 'q', "@a b ");
+    assert_heard(r, "");
+    end(r, B, 3, "a b ");
+    assert_heard(r, "pq");
+}
+
+/* Bundle 2 goes at once, because A and C are late. Then C recovers, but without its part of that bundle. */
+static void test_a_late_part_does_not_wait_for_missing_ones(void **state) {
+    struct rig *r = *state;
+    end(r, B, 1, "a b c ");
+    tick(r, WAIT_TICKS);
+    end(r, B, 2, "@a b c ");
+    end(r, C, 1, "a b c ");
+    mark(r, A, "next", 2, true, ':', "1");
+    tick(r, 1);
+    plain(r, A, 'p');
+    plain(r, A, 'q');
+    tick(r, 1);
+    assert_heard(r, "pq");
+    end(r, A, 3, "a b ");
+    relayed_part(r, A, 2, 'r', "@a b c ");
+    tick(r, WAIT_TICKS - 1);
+    assert_string_equal(merge_tick(&r->merge), "b");
+    assert_heard(r, "pqr");
+    tick(r, 1000);
+}
+
 static void test_a_part_that_never_comes_is_forgotten(void **state) {
     struct rig *r = *state;
     end(r, B, 1, "a b ");
@@ -195,6 +254,9 @@ int main(void) {
         TEST(test_stamps_decide_a_circle),
         TEST(test_a_part_without_an_end_is_never_delivered),
         TEST(test_a_late_feed_is_waited_for_once),
+        TEST(test_a_late_feed_keeps_its_order),
+        TEST(test_a_circle_does_not_skip_a_late_part),
+        TEST(test_a_late_part_does_not_wait_for_missing_ones),
         TEST(test_a_part_that_never_comes_is_forgotten),
         TEST(test_a_new_owner_follows_the_former_one),
         TEST(test_a_circle_does_not_skip_the_former_owner),
