@@ -176,8 +176,8 @@ static const char *check_script(const struct cluster *c, const struct call *call
                : NULL;
 }
 
-/* A proxy subscribes at the target of a move in advance, so that it gets the first message published there.
- */
+/* A proxy subscribes in advance, so that it gets the first message published here: at the target of a move,
+ * and at a replica, which has no map while it loads its files. */
 static bool is_early_subscription(const struct cluster *c, const struct call *call, int slot) {
     if (!(call->session->flags & SESSION_PROXY)) return false;
     return call->spec->id == CMD_SUNSUBSCRIBE ||
@@ -242,7 +242,10 @@ __attribute__((noinline)) const char *cluster_check(void *owner, const struct ca
         c->crossing = crosses_shards(c, call, error, slots.slot);
         if (c->crossing) return check_state(c, call);
     }
-    if (unlikely(error != NULL)) return awaits_pins(c, call) ? NULL : error;
+    if (unlikely(error != NULL)) {
+        if (error == not_served && is_early_subscription(c, call, slots.slot)) return NULL;
+        return awaits_pins(c, call) ? NULL : error;
+    }
     int slot = slots.slot;
     if (slot == CLUSTER_NO_SLOT) return NULL;
     if ((error = check_state(c, call)) != NULL) return error;

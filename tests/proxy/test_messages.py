@@ -9,6 +9,7 @@ from lib import Deployment, wait_until
 from lib.late_moves import LATE, add_ballast, late
 from lib.moves import start_move, wait_for_move, wait_for_plan
 from lib.proxy_clients import SLOTS, key, pipeline, running
+from lib.repair import wait_until_caught_up
 from lib.scaling import CLUSTER_MODE, new_shard
 
 STAYING = ["{b}", "{a}"]  # on "one" and on "two"
@@ -246,6 +247,31 @@ def test_other_shards_go_on_while_the_common_one_stalls(sandbox):
         publisher.read()
         publisher.run(*script, 3)
     assert [listener.read()[-1] for _ in range(3)] == [b"1", b"2", b"3"]
+
+
+def test_subscriptions_reach_a_replica_that_loads_its_files(sandbox):
+    """Such a replica has no slot map yet. The subscriber's proxy stalls through the handover, so it cannot subscribe again."""
+    deployment = start(sandbox, {"one": 2})
+    far = add_proxy(deployment)
+    listener = far.connect()
+    for kind in ("SUBSCRIBE", "SSUBSCRIBE"):
+        listener.run(kind, "news")
+    replica = deployment.replicas("one")[0]
+    deployment.proxy.client().mset({key(str(n)): n for n in range(10000)})
+    wait_until_caught_up(deployment.primary("one"), replica)
+    replica.run("SAVE")
+    replica.stop()
+    replica.options += ["--key-load-delay", 10000]
+    replica.start_listening()
+    wait_until(lambda: replica.run("PUBSUB", "NUMSUB", "news")[1], "the proxy has subscribed at the replica")
+    assert replica.info("persistence")["loading"]
+    replica.run("CONFIG", "SET", "key-load-delay", 0)
+    deployment.wait_until_healthy()
+    with far.paused():
+        deployment.hand_over("one")
+        for verb in ("SPUBLISH", "PUBLISH"):
+            deployment.proxy.run(verb, "news", verb)
+    assert listener.read()[-1] == b"SPUBLISH" and listener.read()[-1] == b"PUBLISH"
 
 
 def test_a_proxy_without_sentinels_follows_a_move(sandbox):
