@@ -344,6 +344,21 @@ proc unsubscribe {client {channels {}}} { channel_command $client unsubscribe $c
 proc punsubscribe {client {patterns {}}} { channel_command $client punsubscribe $patterns }
 proc sunsubscribe {client {channels {}}} { channel_command $client sunsubscribe $channels }
 
+# Returns the pattern messages that are on their way to a subscriber. Through a proxy, shards can overtake each other, and PUBLISH
+# passes only one shard. So SPUBLISH marks the end, with tags that are on three different shards.
+proc pending_pmessages {client} {
+    set messages {}
+    foreach mark {{{a}end} {{b}end} {{c}end}} {
+        $client ssubscribe $mark
+        while {[lindex [set push [$client read]] 0] ne "ssubscribe"} { lappend messages $push }
+        r spublish $mark now
+        while {[lindex [set push [$client read]] 0] ne "smessage"} { lappend messages $push }
+        $client sunsubscribe $mark
+        while {[lindex [set push [$client read]] 0] ne "sunsubscribe"} { lappend messages $push }
+    }
+    return $messages
+}
+
 # ---- the stream that a replica would read
 
 # One command in RESP from a channel, as a list.

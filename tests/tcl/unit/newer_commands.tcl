@@ -271,9 +271,8 @@ start_server {tags {torc external:skip}} {
         set rd [redis_deferring_client]
         psubscribe $rd {*key*}
         foreach command $commands { r {*}$command }
-        r publish end-of-keys now
         set messages {}
-        while {[lindex [set message [$rd read]] 2] ne "end-of-keys"} {
+        foreach message [pending_pmessages $rd] {
             lappend messages "[regsub {^__(\w+)@\d+__} [lindex $message 2] {\1}] [lindex $message 3]"
         }
         $rd close

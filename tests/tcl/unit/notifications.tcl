@@ -19,16 +19,13 @@ start_server {tags {notifications}} {
         upvar 1 rd rd
         set before [lindex [r config get notify-keyspace-events] 1]
         foreach command $commands { catch { r {*}$command } }
-        # Through a proxy, shards can overtake each other. These tags are on three different ones.
-        foreach tag {a b c} { r publish "{$tag}end-of-key-events" now }
-        set ends 0
         set events {}
-        while 1 {
-            lassign [$rd read] kind pattern channel message
-            if {[string match *end-of-key-events $channel] && [incr ends] == 3} { return $events }
+        foreach push [pending_pmessages $rd] {
+            lassign $push kind pattern channel message
             if {[regexp {^__keyevent@\d+__:(.*)$} $channel -> event]} { lappend events [list $event $message] }
             if {[regexp {^__keyspace@\d+__:(.*)$} $channel -> key]} { lappend events [list @$key $message] }
         }
+        return $events
     }
 
     test "Both channels, keyspace before keyevent" {
@@ -124,8 +121,6 @@ start_server {tags {notifications}} {
         r flushall
         r set here v
         set events [events_of {{get nothing} {get here} {hget h f} {set x y}}]
-        # In a deployment, one shard orders all messages, and the events of others may come later.
-        wait_for_condition 500 10 { [llength [lappend events {*}[events_of {}]]] >= 2 } else { fail "only $events" }
         assert_equal {{keymiss h} {keymiss nothing}} [lsort $events]
         r config set notify-keyspace-events EA
         events_of {{get nothing}}
