@@ -82,8 +82,9 @@ def test_a_scan_of_cold_keys_at_the_primary_does_not_cool_the_replica(sandbox):
     fill(client)
     wait_until_caught_up(primary, replica)
     read_until_warm(client, [replica])
-    # It skips the keys in the primary's memory. Read within a second, those look as recent as the hot ones until the next round.
-    for first in range(0, KEYS - 6000, 1000):
+    # The last keys written are still in the primary's memory. A fast scan would make them look as recently used as the hot keys.
+    resident_at_most = 6000
+    for first in range(0, KEYS - resident_at_most, 1000):
         read(client, range(first, first + 1000))
         read(client, HOT)
     assert fetches_for_hot_keys(replica) < len(HOT) / 5
