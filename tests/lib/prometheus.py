@@ -105,7 +105,8 @@ class Prometheus:
     def pages_while_scraped(self, since_s: float, deployment: str) -> set[str]:
         """Leaves out the moments at which a running node has missed a scrape: on a busy machine a second can be too short for that."""
         running = "|".join(address for node, (address, _) in self.targets.items() if node.is_running() and not is_paused(node))
-        firing = 'ALERTS{alertstate="firing",severity="critical",deployment="%s"}' % deployment
+        # Only fresh samples count. A starved Prometheus would show an alert until its next evaluation, long after the missed scrape.
+        firing = 'last_over_time(ALERTS{alertstate="firing",severity="critical",deployment="%s"}[500ms])' % deployment
         missed = 'min_over_time(up{instance=~"%s"}[%ds]) == 0' % (running, FOR_S)
         return {series["metric"]["alertname"] for series in self.query(
             "last_over_time((%s unless on (namespace, deployment) %s)[%dms:500ms])" % (firing, missed, 1 + 1000 * (time.time() - since_s)))}
