@@ -263,7 +263,7 @@ def test_subscriptions_reach_a_replica_that_loads_its_files(sandbox):
     replica.stop()
     replica.options += ["--key-load-delay", 10000]
     replica.start_listening()
-    wait_until(lambda: replica.run("PUBSUB", "NUMSUB", "news")[1], "the proxy has subscribed at the replica")
+    wait_until(lambda: replica.run("PUBSUB", "SHARDNUMSUB", "news")[1], "the proxy has subscribed at the replica")
     assert replica.info("persistence")["loading"]
     replica.run("CONFIG", "SET", "key-load-delay", 0)
     deployment.wait_until_healthy()
