@@ -23,7 +23,7 @@ def running_versions(deployment):
 
 
 def test_upgrade_and_rollback_lose_nothing_and_disturb_no_client(sandbox, released):
-    """With `acks` 0, as in the README. Before the rollback, this build rewrites the configuration files."""
+    """With `acks` 0, the default. Before the rollback, this build rewrites the configuration files."""
     def install(folder):
         for name in PROGRAMS:
             (sandbox.build / name).unlink(missing_ok=True)
