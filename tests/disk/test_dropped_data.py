@@ -3,7 +3,7 @@ import os
 
 import pytest
 import redis
-from lib import GROUP, TIMEOUT_S, Deployment, succeeds, wait_until
+from lib import GROUP, ROOT, TIMEOUT_S, Deployment, succeeds, wait_until
 from lib.disk_states import SMALL_DISK, assert_values, fill_beyond_memory
 from lib.repair import wait_until_caught_up
 
@@ -111,12 +111,19 @@ def test_the_drop_awaits_the_rewrite_after_the_last_sync(sandbox):
     assert_values(replica.client(), values)
 
 
-def test_an_aof_whose_rewrite_fails_is_kept(sandbox):
-    primary, replica = sandbox.server(*OPTIONS), sandbox.server(*OPTIONS, *FILES["aof"], "--appendfsync", "always")
+@pytest.mark.parametrize("sync_ms", [0, 300])
+def test_an_aof_whose_rewrite_fails_is_kept(sandbox, sync_ms):
+    """With slow syncs, the base fails before the new increment is there."""
+    slow = sandbox.folder / "slow"
+    env = {"LD_PRELOAD": sandbox.preload_library(ROOT / "tests/failover/slow_disk.c"), "TORC_TEST_SLOW_DISK": str(slow),
+           "TORC_TEST_SLOW_DISK_MS": str(sync_ms)}
+    primary, replica = sandbox.server(*OPTIONS), sandbox.server(*OPTIONS, *FILES["aof"], "--appendfsync", "always", env=env)
     _, values = (fill_beyond_memory(server.client(), 12) for server in (primary, replica))
     obstacle = replica.folder / "appendonlydir" / f"temp-rewriteaof-bg-{replica.info('server')['process_id']}.aof"
     obstacle.mkdir()
+    slow.touch()
     replica.follow(primary)
+    slow.unlink()
     crash_after_the_drop(primary, replica)
     obstacle.rmdir()
     with pytest.raises(redis.BusyLoadingError, match="restart this replica"):

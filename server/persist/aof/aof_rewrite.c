@@ -41,11 +41,11 @@ struct aof_rewrite {
     bool increment_ready, rotating;
     struct io_job rotate_job;
     struct aof_manifest next; /* of the job under way */
-    int increment_fd, error;  /* results of that job */
+    int increment_fd, error;  /* results of that job, which only it may touch while it runs */
     bool unknown;             /* the manifest that could not be stored may be there after the next start */
 
     /* the base, in one of two forms */
-    bool rdb, base_ready, installing, removing;
+    bool rdb, base_ready, base_failed, installing, removing;
     struct snapshot *snapshot;
     struct aof_base_file *commands;
     struct io_job install_job;
@@ -71,7 +71,7 @@ static void base_done(void *owner, const char *error) {
     if (error && !w->aborted) {
         log_warning(a->parts.log, "Error writing the new base of the append only file: %s", error);
         w->aborted = "the new base could not be written";
-        w->error = -EIO;
+        w->base_failed = true;
     }
     w->base_ready = error == NULL;
     end_if_possible(w);
@@ -184,8 +184,8 @@ static void done(struct aof_rewrite *w) {
         a->rewrite_failed_us = now_us;
         a->rewrite_limit_told = false;
         log_warning(a->parts.log, "Background AOF rewrite ended without a result: %s", w->aborted);
-        if (w->anew && w->has_increment && w->error < 0)
-            aof_suspend(a, "replacing", -w->error); /* whoever waits for it is told */
+        if (w->anew && w->has_increment && (w->error < 0 || w->base_failed))
+            aof_suspend(a, "replacing", w->error < 0 ? -w->error : EIO); /* whoever waits for it is told */
     } else {
         a->stats.rewrites++;
         a->stats.rewrite_failures = 0;
