@@ -218,12 +218,12 @@ static void *try_map(size_t size, size_t alignment) {
     return base + head;
 }
 
-/* Huge pages only form where 2 MiB are aligned. */
+/* Huge pages only form where 2 MiB are aligned. The kernel joins small mappings, so they need advice too. */
 void *mem_try_reserve(size_t size) {
     size = page_round(size);
-    if (size < MEM_HUGE_PAGE) return try_map(size, 0);
-    void *ptr = try_map(size, MEM_HUGE_PAGE);
-    if (ptr) mem_allow_huge(ptr, size, true);
+    bool is_huge = size >= MEM_HUGE_PAGE;
+    void *ptr = try_map(size, is_huge ? MEM_HUGE_PAGE : 0);
+    if (ptr) mem_allow_huge(ptr, size, is_huge);
     return ptr;
 }
 
@@ -286,8 +286,15 @@ _Static_assert(MALLCTL_ARENAS_ALL == 4096, "the name of all arenas");
 /* jemalloc reads it at the first allocation. By default a free that leaves 8 MiB in one piece gives them to
  * the kernel at once, on the thread that frees: milliseconds, for memory that is wanted again soon. By
  * default it also never cuts a 16 KiB chunk from a free piece above 1 MiB, so each long reply would take new
- * pages. */
-const char *malloc_conf = "oversize_threshold:0,lg_extent_max_active_fit:20";
+ * pages. Where the kernel's huge pages are set to `always`, each arena would take several of them. */
+const char *malloc_conf = "oversize_threshold:0,lg_extent_max_active_fit:20,thp:never";
+
+/* The static variables, jemalloc's among them, span megabytes of which little is touched. */
+static __attribute__((constructor(101))) void keep_static_pages_small(void) {
+    extern char edata[], end[]; /* see end(3) */
+    uintptr_t first = page_round((uintptr_t)edata);
+    mem_allow_huge((void *)first, (uintptr_t)end - first, false);
+}
 
 int mem_ctl(const char *name, void *old, size_t *old_len, void *fresh, size_t fresh_len) {
     return mallctl(name, old, old_len, fresh, fresh_len);
