@@ -22,6 +22,7 @@ ROUTES = {
     "private": ("blocking", "block-option", "transaction", "subscription", "monitor", "wait"),
 }
 EXTRACTORS = ("sort", "migrate", "set", "bitfield", "delex", "exec")
+COSTS = ("linear", "quadratic", "all_keys", "all_keys_without_filter")
 HEADER = re.compile(r"([A-Z_][A-Z0-9_.-]*)(?: ([A-Z][A-Z0-9-]*))? (-?\d+)$")
 VERSION = re.compile(r"\d+\.\d+\.\d+$")
 KEY = re.compile(r"(?P<flags>[A-Za-z_ ]+?) (?:(?P<unknown>unknown)|at (?P<at>\d+)|after (?P<word>\S+) from (?P<start>-?\d+))"
@@ -54,6 +55,7 @@ class Command:
         self.flags, self.tips, self.history, self.keys, self.arguments = [], [], [], [], []
         self.since = self.summary = self.complexity = self.deprecated = self.replaced_by = None
         self.route = self.reply = self.status = self.copies = None
+        self.cost = []
         self.syscmd = False
         self.level = 0
         self.extractor = "none"
@@ -210,6 +212,11 @@ class Reader:
 
     def do_complexity(self, where, text):
         self.command.complexity = text
+
+    def do_cost(self, where, text):
+        self.command.cost = text.split()
+        if not text or not set(self.command.cost) <= set(COSTS):
+            self.error(where, "unknown cost %r; known: %s" % (text, " ".join(COSTS)))
 
     def do_history(self, where, text):
         version, _, change = text.partition(" ")

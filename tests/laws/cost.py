@@ -201,9 +201,8 @@ class CostLaw:
             indexes = rig.client.run(0, [("FT._LIST",)])[0]
             rig.client.run(0, [("FT.SEARCH", name, "*") for name in indexes if not name.startswith(b"unused")])
         for row in subject.rows:
-            walks_keys = any(phrase in (spec.complexity or "") for spec in specs_of(row)
-                             for phrase in ("keys in the database", "keys, in the background"))  # series are keys
-            walks_keys |= "all series without a filter" in (specs_of(row)[0].complexity or "") and "FILTER" not in row.text
+            walks_keys = any("all_keys" in spec.cost for spec in specs_of(row))  # series are keys
+            walks_keys |= "all_keys_without_filter" in specs_of(row)[0].cost and "FILTER" not in row.text
             sides = [(rig, 0, sample.steps(row)) for rig, sample in samples.items()]
             self.judge(Case(subject.name, "definitions", name_of(row)), row, sides, FACTOR if walks_keys else 1)
 

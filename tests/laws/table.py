@@ -1,7 +1,6 @@
 """What the command table says about a command."""
 import functools
 import importlib
-import re
 import sys
 from typing import Any, Optional
 
@@ -9,13 +8,6 @@ from lib import ROOT
 
 Command = list[bytes]
 Spec = Any  # a Command of common/commands/speclang.py
-
-# Complexities are prose. Only these phrases let the cost grow with the data while request and reply keep their size.
-GROWS_WITH_DATA = re.compile(
-    r"^O\(N\)$|size of the (hash|filter|arrays|sources|chunk)|length of the (list|value)|total number of elements|smallest|sum of the sizes"
-    r"|to traverse|elements in the (list|range)|nested items|composing the value|individual complexity|O\(N\) work|stored into"
-    r"|keys in the database|matching documents|terms in the index|samples in the (chunks|range)|rarest of the labels")
-QUADRATIC = re.compile(r"N and M are the lengths")
 
 
 @functools.cache
@@ -29,8 +21,8 @@ def spec_of(command: Command) -> Spec:
 
 
 def degree(spec: Spec) -> int:
-    """The power of the data's size in the declared complexity. Logarithms count as constants."""
-    return 2 if QUADRATIC.search(spec.complexity or "") else 1 if GROWS_WITH_DATA.search(spec.complexity or "") else 0
+    """The power of the data's size in the declared cost. Logarithms count as constants."""
+    return 2 if "quadratic" in spec.cost else 1 if "linear" in spec.cost else 0
 
 
 def keys_of(command: Command) -> list[bytes]:

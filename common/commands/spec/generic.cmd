@@ -88,6 +88,7 @@ COPY -3
   flags       write denyoom
   complexity  O(N) worst case for collections, where N is the number of nested items. O(1) for
               string values.
+  cost        linear
   key         RO access at 1
   key         OW update at 2
   route       one-slot
@@ -112,6 +113,7 @@ DEL -2
               value other than a string, the individual complexity for this key is O(M) where M is
               the number of elements in the list, set, sorted set or hash. Removing a single key
               that holds a string value is O(1).
+  cost        linear
   key         RM delete at 1 to -1
   needs       nothing
   route       split:sum
@@ -130,6 +132,7 @@ DUMP 2
   complexity  O(1) to access the key and additional O(N*M) to serialize it, where N is the number of
               Redis objects composing the value and M their average size. For small string values
               the time complexity is thus O(1)+O(1*M) where M is small, so simply O(1).
+  cost        linear
   key         RO access at 1
   route       one-slot
   args
@@ -213,6 +216,7 @@ KEYS 2
   tips        request_policy:all_shards nondeterministic_output_order
   complexity  O(N) with N being the number of keys in the database, under the assumption that the
               key names in the database and the given pattern have limited length.
+  cost        linear all_keys
   route       all-shards:concat
   unnamed     search
   args
@@ -483,6 +487,7 @@ RESTORE -4
               For small string values the time complexity is thus O(1)+O(1*M) where M is small, so
               simply O(1). However for sorted set values the complexity is O(N*M*log(N)) because
               inserting values into sorted sets is O(log(N)).
+  cost        linear
   history     3.0.0 Added the `REPLACE` modifier.
   history     5.0.0 Added the `ABSTTL` modifier.
   history     5.0.0 Added the `IDLETIME` and `FREQ` options.
@@ -525,6 +530,7 @@ SORT -2
   acl         set sortedset list dangerous
   complexity  O(N+M*log(M)) where N is the number of elements in the list or set to sort, and M the
               number of returned elements. When the elements are not sorted, complexity is O(N).
+  cost        linear
   key         RO access at 1
   key         RO access unknown
   note        For the optional BY/GET keyword. It is marked 'unknown' because the key names derive
@@ -558,6 +564,7 @@ SORT_RO -2
   acl         set sortedset list dangerous
   complexity  O(N+M*log(M)) where N is the number of elements in the list or set to sort, and M the
               number of returned elements. When the elements are not sorted, complexity is O(N).
+  cost        linear
   key         RO access at 1
   key         RO access unknown
   note        For the optional BY/GET keyword. It is marked 'unknown' because the key names derive
@@ -624,6 +631,7 @@ UNLINK -2
   complexity  O(1) for each key removed regardless of its size. Then the command does O(N) work in a
               different thread in order to reclaim memory, where N is the number of allocations the
               deleted objects where composed of.
+  cost        linear
   key         RM delete at 1 to -1
   needs       nothing
   route       split:sum

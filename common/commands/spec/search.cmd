@@ -8,6 +8,7 @@ FT.AGGREGATE -3
   level       modules
   flags       readonly
   complexity  O(N) for N matching documents
+  cost        linear
   route       all-shards:ok
   unnamed     search
   across      refused
@@ -82,6 +83,7 @@ FT.ALTER -5
   level       modules
   flags       write denyoom
   complexity  O(N) for N keys, in the background
+  cost        all_keys
   route       all-shards:ok
   unnamed     search
   across      refused keeps_keys
@@ -147,6 +149,7 @@ FT.CREATE -2
   level       modules
   flags       write denyoom
   complexity  O(N) for N keys, in the background
+  cost        all_keys
   route       all-shards:ok
   unnamed     search
   across      refused keeps_keys
@@ -350,6 +353,7 @@ FT.HYBRID -3
   level       modules
   flags       readonly
   complexity  O(N) for N matching documents
+  cost        linear
   route       all-shards:ok
   unnamed     search
   across      refused
@@ -382,6 +386,7 @@ FT.PROFILE -5
   level       modules
   flags       readonly
   complexity  O(N) for N matching documents
+  cost        linear
   route       all-shards:ok
   unnamed     search
   across      refused
@@ -403,6 +408,7 @@ FT.SEARCH -3
   level       modules
   flags       readonly
   complexity  O(N) for N matching documents
+  cost        linear
   route       all-shards:ok
   unnamed     search
   across      refused
@@ -419,6 +425,7 @@ FT.SPELLCHECK -3
   level       modules
   flags       readonly
   complexity  O(N) for N terms in the index
+  cost        linear
   route       all-shards:ok
   unnamed     search
   across      refused
@@ -588,6 +595,7 @@ _FT.PARTIAL -2
   flags       readonly
   syscmd
   complexity  O(N) for N matching documents
+  cost        linear
   route       refused
   unnamed     search
   across      refused

@@ -953,6 +953,7 @@ RESTORE-ASKING -4
               For small string values the time complexity is thus O(1)+O(1*M) where M is small, so
               simply O(1). However for sorted set values the complexity is O(N*M*log(N)) because
               inserting values into sorted sets is O(log(N)).
+  cost        linear
   history     3.0.0 Added the `REPLACE` modifier.
   history     5.0.0 Added the `ABSTTL` modifier.
   history     5.0.0 Added the `IDLETIME` and `FREQ` options.

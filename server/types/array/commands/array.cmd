@@ -82,6 +82,7 @@ ARGREP -6
   level       modules
   flags       readonly
   complexity  O(N*M) for N elements in the range and M predicates.
+  cost        linear
   key         RO access at 1
   route       one-slot
   args
@@ -217,6 +218,7 @@ AROP -5
   level       modules
   flags       readonly
   complexity  O(N) where N is the number of elements in the range.
+  cost        linear
   key         RO access at 1
   route       one-slot
   args

@@ -154,6 +154,7 @@ BF.SCANDUMP 3
   level       modules
   flags       readonly fast
   complexity  O(N) where N is the size of the chunk.
+  cost        linear
   key         RO access at 1
   route       one-slot
   args
@@ -168,6 +169,7 @@ BF.LOADCHUNK 4
   level       modules
   flags       write denyoom
   complexity  O(N) where N is the size of the chunk.
+  cost        linear
   key         RW update at 1
   route       one-slot
   copies      same

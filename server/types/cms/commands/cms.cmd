@@ -71,6 +71,7 @@ CMS.MERGE -4
   level       modules
   flags       write denyoom
   complexity  O(N) where N is the total size of the sources.
+  cost        linear
   key         RW update at 1
   key         RO access at 2 count 0 first 1
   route       one-slot
@@ -104,6 +105,7 @@ CMS.LOADCHUNK 4
   flags       write denyoom
   acl         -
   complexity  O(N) where N is the size of the chunk.
+  cost        linear
   syscmd
   key         RW update at 1
   route       one-slot

@@ -147,6 +147,7 @@ CF.COMPACT 2
   level       modules
   flags       write
   complexity  O(N) where N is the size of the filter.
+  cost        linear
   key         RW update at 1
   route       one-slot
   copies      same
@@ -187,6 +188,7 @@ CF.SCANDUMP 3
   level       modules
   flags       readonly fast
   complexity  O(N) where N is the size of the chunk.
+  cost        linear
   key         RO access at 1
   route       one-slot
   args
@@ -201,6 +203,7 @@ CF.LOADCHUNK 4
   level       modules
   flags       write denyoom
   complexity  O(N) where N is the size of the chunk.
+  cost        linear
   key         RW update at 1
   route       one-slot
   copies      same

@@ -108,6 +108,7 @@ HGETALL 2
   flags       readonly
   tips        nondeterministic_output_order
   complexity  O(N) where N is the size of the hash.
+  cost        linear
   key         RO access at 1
   route       one-slot
   args
@@ -258,6 +259,7 @@ HKEYS 2
   flags       readonly
   tips        nondeterministic_output_order
   complexity  O(N) where N is the size of the hash.
+  cost        linear
   key         RO access at 1
   route       one-slot
   args
@@ -529,6 +531,7 @@ HVALS 2
   flags       readonly
   tips        nondeterministic_output_order
   complexity  O(N) where N is the size of the hash.
+  cost        linear
   key         RO access at 1
   route       one-slot
   args

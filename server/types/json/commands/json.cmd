@@ -297,6 +297,7 @@ JSON.ARRINDEX -4
   level       modules
   flags       readonly
   complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the arrays.
+  cost        linear
   key         RO access at 1
   route       one-slot
   args

@@ -143,6 +143,7 @@ LINDEX 3
   flags       readonly
   complexity  O(N) where N is the number of elements to traverse to get to the element at index.
               This makes asking for the first or the last element of the list O(1).
+  cost        linear
   key         RO access at 1
   route       one-slot
   args
@@ -158,6 +159,7 @@ LINSERT 5
   complexity  O(N) where N is the number of elements to traverse before seeing the value pivot. This
               means that inserting somewhere on the left end on the list (head) can be considered
               O(1) and inserting somewhere on the right end (tail) is O(N).
+  cost        linear
   key         RW insert at 1
   route       one-slot
   copies      same
@@ -286,6 +288,7 @@ LPOS -3
   complexity  O(N) where N is the number of elements in the list, for the average case. When
               searching for elements near the head or the tail of the list, or when the MAXLEN
               option is provided, the command may run in constant time.
+  cost        linear
   key         RO access at 1
   route       one-slot
   args
@@ -354,6 +357,7 @@ LREM 4
   since       1.0.0
   flags       write
   complexity  O(N+M) where N is the length of the list and M is the number of elements removed.
+  cost        linear
   key         RW delete at 1
   route       one-slot
   copies      same
@@ -370,6 +374,7 @@ LSET 4
   flags       write denyoom
   complexity  O(N) where N is the length of the list. Setting either the first or the last element
               of the list is O(1).
+  cost        linear
   key         RW update at 1
   route       one-slot
   copies      same

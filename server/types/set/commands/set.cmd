@@ -37,6 +37,7 @@ SDIFF -2
   flags       readonly
   tips        nondeterministic_output_order
   complexity  O(N) where N is the total number of elements in all given sets.
+  cost        linear
   key         RO access at 1 to -1
   route       one-slot
   args
@@ -50,6 +51,7 @@ SDIFFCARD -3
   level       extended
   flags       readonly
   complexity  O(N) where N is the total number of elements in all given sets.
+  cost        linear
   key         RO access at 1 count 0 first 1
   route       one-slot
   args
@@ -64,6 +66,7 @@ SDIFFSTORE -3
   since       1.0.0
   flags       write denyoom
   complexity  O(N) where N is the total number of elements in all given sets.
+  cost        linear
   key         OW update at 1
   key         RO access at 2 to -1
   route       one-slot
@@ -82,6 +85,7 @@ SINTER -2
   tips        nondeterministic_output_order
   complexity  O(N*M) worst case where N is the cardinality of the smallest set and M is the number
               of sets.
+  cost        linear
   key         RO access at 1 to -1
   route       one-slot
   args
@@ -95,6 +99,7 @@ SINTERCARD -3
   flags       readonly
   complexity  O(N*M) worst case where N is the cardinality of the smallest set and M is the number
               of sets.
+  cost        linear
   key         RO access at 1 count 0 first 1
   route       one-slot
   args
@@ -110,6 +115,7 @@ SINTERSTORE -3
   flags       write denyoom
   complexity  O(N*M) worst case where N is the cardinality of the smallest set and M is the number
               of sets.
+  cost        linear
   key         RW update at 1
   needs       nothing
   key         RO access at 2 to -1
@@ -253,6 +259,7 @@ SUNION -2
   flags       readonly
   tips        nondeterministic_output_order
   complexity  O(N) where N is the total number of elements in all given sets.
+  cost        linear
   key         RO access at 1 to -1
   route       one-slot
   args
@@ -266,6 +273,7 @@ SUNIONCARD -3
   level       extended
   flags       readonly
   complexity  O(N) where N is the total number of elements in all given sets.
+  cost        linear
   key         RO access at 1 count 0 first 1
   route       one-slot
   args
@@ -281,6 +289,7 @@ SUNIONSTORE -3
   since       1.0.0
   flags       write denyoom
   complexity  O(N) where N is the total number of elements in all given sets.
+  cost        linear
   key         OW update at 1
   key         RO access at 2 to -1
   route       one-slot

@@ -7,6 +7,7 @@ BITCOUNT -2
   since       2.6.0
   flags       readonly
   complexity  O(N)
+  cost        linear
   history     7.0.0 Added the `BYTE|BIT` option.
   key         RO access at 1
   route       one-slot
@@ -75,6 +76,7 @@ BITOP -4
   since       2.6.0
   flags       write denyoom
   complexity  O(N)
+  cost        linear
   history     8.2.0 Added the `DIFF`, `DIFF1`, `ANDOR` and `ONE` operations.
   key         OW update at 2
   key         RO access at 3 to -1
@@ -101,6 +103,7 @@ BITPOS -3
   since       2.8.7
   flags       readonly
   complexity  O(N)
+  cost        linear
   history     7.0.0 Added the `BYTE|BIT` option.
   key         RO access at 1
   route       one-slot

@@ -50,6 +50,7 @@ DELEX -2
   since       8.4.0
   flags       write fast
   complexity  O(1) without a condition, otherwise O(N) where N is the length of the value.
+  cost        linear
   key         RW delete variable_flags at 1
   extract     delex
   route       one-slot
@@ -69,6 +70,7 @@ DELIFEQ 3
   since       8.4.0
   flags       write fast
   complexity  O(N) where N is the length of the value.
+  cost        linear
   key         RM delete at 1
   route       one-slot
   copies      same
@@ -83,6 +85,7 @@ DIGEST 2
   since       8.4.0
   flags       readonly fast
   complexity  O(N) where N is the length of the value.
+  cost        linear
   key         RO access at 1
   route       one-slot
   args
@@ -238,6 +241,7 @@ LCS -3
   since       7.0.0
   flags       readonly
   complexity  O(N*M) where N and M are the lengths of s1 and s2, respectively
+  cost        quadratic
   key         RO access at 1 to 1
   route       one-slot
   args
@@ -414,6 +418,7 @@ SETRANGE 4
   complexity  O(1), not counting the time taken to copy the new string in place. Usually, this
               string is very small so the amortized complexity is O(1). Otherwise, complexity is
               O(M) with M being the length of the value argument.
+  cost        linear
   key         RW update at 1
   route       one-slot
   copies      same

@@ -167,6 +167,7 @@ TS.DEL 4
   level       modules
   flags       write
   complexity  O(N) where N is the number of samples in the chunks of the range.
+  cost        linear
   key         RW delete at 1
   unnamed     linked
   route       one-slot
@@ -285,6 +286,7 @@ TS.MGET -3
   level       modules
   flags       readonly
   complexity  O(N) where N is the number of series with the rarest of the labels.
+  cost        linear
   unnamed     search
   route       all-shards:series
   across      refused
@@ -303,6 +305,7 @@ TS.MRANGE -4
   level       modules
   flags       readonly
   complexity  O(N) where N is the number of series with the rarest of the labels, plus their samples in the range.
+  cost        linear
   history     8.10.0 Added the `EXCLUDEEMPTY` option.
   unnamed     search
   route       all-shards:series
@@ -339,6 +342,7 @@ TS.MREVRANGE -4
   level       modules
   flags       readonly
   complexity  O(N) where N is the number of series with the rarest of the labels, plus their samples in the range.
+  cost        linear
   history     8.10.0 Added the `EXCLUDEEMPTY` option.
   unnamed     search
   route       all-shards:series
@@ -375,6 +379,7 @@ TS.NRANGE -5
   level       extended
   flags       readonly
   complexity  O(N) where N is the number of samples in the chunks of the range, plus the values in the reply.
+  cost        linear
   key         RO access at 1 count 0 first 1
   unnamed     linked
   route       one-slot
@@ -404,6 +409,7 @@ TS.NREVRANGE -5
   level       extended
   flags       readonly
   complexity  O(N) where N is the number of samples in the chunks of the range, plus the values in the reply.
+  cost        linear
   key         RO access at 1 count 0 first 1
   unnamed     linked
   route       one-slot
@@ -433,6 +439,7 @@ TS.QUERYINDEX -2
   level       modules
   flags       readonly
   complexity  O(N) where N is the number of series with the rarest of the labels.
+  cost        linear
   unnamed     search
   route       all-shards:series
   across      refused
@@ -447,6 +454,7 @@ TS.QUERYLABELS -2
   level       extended
   flags       readonly
   complexity  O(N) where N is the number of series with the rarest of the labels, or of all series without a filter.
+  cost        linear all_keys_without_filter
   unnamed     search
   route       all-shards:series
   across      refused
@@ -464,6 +472,7 @@ TS.RANGE -4
   level       modules
   flags       readonly
   complexity  O(N) where N is the number of samples in the chunks of the range.
+  cost        linear
   key         RO access at 1
   unnamed     linked
   route       one-slot
@@ -492,6 +501,7 @@ TS.READ -3
   level       extended
   flags       readonly
   complexity  O(N) where N is the number of samples in the chunks of the range.
+  cost        linear
   key         RO access at 1
   route       private:block-option
   args
@@ -510,6 +520,7 @@ TS.REVRANGE -4
   level       modules
   flags       readonly
   complexity  O(N) where N is the number of samples in the chunks of the range.
+  cost        linear
   key         RO access at 1
   unnamed     linked
   route       one-slot

@@ -115,6 +115,7 @@ TOPK.LOADCHUNK 4
   flags       write denyoom
   acl         -
   complexity  O(N) where N is the size of the chunk.
+  cost        linear
   syscmd
   key         RW update at 1
   route       one-slot

@@ -117,6 +117,7 @@ ZDIFF -3
   flags       readonly
   complexity  O(L + (N-K)log(N)) worst case where L is the total number of elements in all the sets,
               N is the size of the first set, and K is the size of the result set.
+  cost        linear
   key         RO access at 1 count 0 first 1
   route       one-slot
   args
@@ -132,6 +133,7 @@ ZDIFFSTORE -4
   flags       write denyoom
   complexity  O(L + (N-K)log(N)) worst case where L is the total number of elements in all the sets,
               N is the size of the first set, and K is the size of the result set.
+  cost        linear
   key         OW update at 1
   key         RO access at 2 count 0 first 1
   route       one-slot
@@ -166,6 +168,7 @@ ZINTER -3
   complexity  O(N*K)+O(M*log(M)) worst case with N being the smallest input sorted set, K being the
               number of input sorted sets and M being the number of elements in the resulting sorted
               set.
+  cost        linear
   history     8.8.0 Added the `COUNT` aggregate.
   key         RO access at 1 count 0 first 1
   route       one-slot
@@ -188,6 +191,7 @@ ZINTERCARD -3
   flags       readonly
   complexity  O(N*K) worst case with N being the smallest input sorted set, K being the number of
               input sorted sets.
+  cost        linear
   key         RO access at 1 count 0 first 1
   route       one-slot
   args
@@ -204,6 +208,7 @@ ZINTERSTORE -4
   complexity  O(N*K)+O(M*log(M)) worst case with N being the smallest input sorted set, K being the
               number of input sorted sets and M being the number of elements in the resulting sorted
               set.
+  cost        linear
   history     8.8.0 Added the `COUNT` aggregate.
   key         OW update at 1
   key         RO access at 2 count 0 first 1
@@ -391,6 +396,7 @@ ZRANGESTORE -5
   flags       write denyoom
   complexity  O(log(N)+M) with N being the number of elements in the sorted set and M the number of
               elements stored into the destination key.
+  cost        linear
   key         OW update at 1
   key         RO access at 2
   route       one-slot
@@ -601,6 +607,7 @@ ZUNION -3
   flags       readonly
   complexity  O(N)+O(M*log(M)) with N being the sum of the sizes of the input sorted sets, and M
               being the number of elements in the resulting sorted set.
+  cost        linear
   history     8.8.0 Added the `COUNT` aggregate.
   key         RO access at 1 count 0 first 1
   route       one-slot
@@ -623,6 +630,7 @@ ZUNIONSTORE -4
   flags       write denyoom
   complexity  O(N)+O(M log(M)) with N being the sum of the sizes of the input sorted sets, and M
               being the number of elements in the resulting sorted set.
+  cost        linear
   history     8.8.0 Added the `COUNT` aggregate.
   key         OW update at 1
   key         RO access at 2 count 0 first 1
