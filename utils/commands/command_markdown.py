@@ -222,7 +222,7 @@ def command_page(page: Page, pages: dict[str, Page]) -> str:
         if successor := re.match(r"`(.+?)`", spec.replaced_by or ""):
             opening.append("This command still works, but it is deprecated. Use [%s] in new code." % successor[1])
         sections = {"Arguments": ["\n".join(page.options)], "Reply": reply_section(page), "Example": example_section(page),
-                    "Complexity": [escaped(page.settings.get("complexity", spec.complexity or ""))],
+                    "Complexity": [escaped("" if page.is_refused else spec.complexity or "")],
                     "Through the proxy": proxy_section(page), "Rights": rights_section(page)}
     sections["Subcommands"] = [table(other for other in pages.values() if other.spec in spec.subs)]
     sections["See also"] = ["\n".join(guide_links([page]) + ["- [%s: all commands](../%s/index.md)" % (TITLES[spec.group], spec.group)])]

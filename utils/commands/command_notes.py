@@ -9,7 +9,7 @@ from speclang import Argument, Command
 
 Reply = tuple[str, Any]  # a RESP type byte and a value, as in reply_schema.py
 STEP = re.compile(r"(B?)([>!<])(?: (.*))?")
-SETTING = re.compile(r"(guide|proxy|server|complexity|no example):(.*)")
+SETTING = re.compile(r"(guide|proxy|server|no example):(.*)")
 
 
 @dataclass
@@ -50,8 +50,6 @@ class Page:
                 self.steps.append((step[1] or "A", step[2], step[3] or ""))
         elif setting := SETTING.fullmatch(line):
             self.settings[setting[1]] = setting[2].strip()
-        elif line.startswith("O("):
-            self.settings["complexity"] = line
         elif line.startswith("= "):
             self.reply.append(line[2:])
         else:

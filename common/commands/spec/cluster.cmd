@@ -13,14 +13,14 @@ ASKING 1
 CLUSTER -2
   summary     Look at slots and nodes
   since       3.0.0
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 CLUSTER ADDSLOTS -3
   status      built
   summary     Give slots to this node
   since       3.0.0
   flags       admin stale no_async_loading
-  complexity  O(N) where N is the total number of hash slot arguments
+  complexity  O(N) for N slots.
   route       refused
   args
     slot+ integer
@@ -31,8 +31,7 @@ CLUSTER ADDSLOTSRANGE -4
   summary     Give ranges of slots to this node
   since       7.0.0
   flags       admin stale no_async_loading
-  complexity  O(N) where N is the total number of the slots between the start slot and end slot
-              arguments.
+  complexity  O(N) for N slots.
   route       refused
   args
     range+ block
@@ -65,7 +64,7 @@ CLUSTER COUNT-FAILURE-REPORTS 3
   since       3.0.0
   flags       admin stale
   tips        nondeterministic_output
-  complexity  O(N) where N is the number of failure reports
+  complexity  O(1)
   route       refused
   args
     node-id string
@@ -87,7 +86,7 @@ CLUSTER DELIVER -2
   summary     Hand on a message that was published at another server
   since       7.2.0
   flags       admin noscript pubsub loading stale internal
-  complexity  O(N) where N is the number of subscribers of this server
+  complexity  O(N) for N subscribers of this server.
   syscmd
   route       refused
   args
@@ -101,7 +100,7 @@ CLUSTER DELSLOTS -3
   summary     Take slots from this node
   since       3.0.0
   flags       admin stale no_async_loading
-  complexity  O(N) where N is the total number of hash slot arguments
+  complexity  O(N) for N slots.
   route       refused
   args
     slot+ integer
@@ -112,8 +111,7 @@ CLUSTER DELSLOTSRANGE -4
   summary     Take ranges of slots from this node
   since       7.0.0
   flags       admin stale no_async_loading
-  complexity  O(N) where N is the total number of the slots between the start slot and end slot
-              arguments.
+  complexity  O(N) for N slots.
   route       refused
   args
     range+ block
@@ -139,7 +137,7 @@ CLUSTER FETCHSLOTS -3
   summary     Begin or continue to fetch the data of a slot move from its source
   since       7.2.0
   flags       admin noscript no_multi internal
-  complexity  O(N) where N is the size of the reply
+  complexity  O(N) for a reply of N bytes.
   syscmd
   route       refused
   args
@@ -157,7 +155,7 @@ CLUSTER TRANSACTION 5
   summary     Deliver another primary's messages about transactions across shards
   since       7.2.0
   flags       admin noscript no_multi allow_busy skip_slowlog internal
-  complexity  O(N) where N is the size of the messages
+  complexity  O(N) for messages of N bytes.
   syscmd
   route       refused
   args
@@ -172,7 +170,7 @@ CLUSTER TRANSACTIONS 2
   since       7.2.0
   flags       admin noscript no_multi stale
   tips        nondeterministic_output
-  complexity  O(N) where N is the number of such transactions
+  complexity  O(N) for N such transactions.
   route       refused
   reply       array of map of bulk -> (bulk | int | array of (bulk | [int, bulk]))
 
@@ -182,7 +180,7 @@ CLUSTER OUTCOME 3
   since       7.2.0
   flags       admin noscript no_multi stale
   tips        nondeterministic_output
-  complexity  O(N) where N is the size of its commit record
+  complexity  O(N) for a commit record of N bytes.
   route       refused
   args
     id string
@@ -193,7 +191,7 @@ CLUSTER RESOLVE -4
   summary     End this shard's part in a stuck transaction without its coordinator; for torc-ctl
   since       7.2.0
   flags       write admin noscript no_multi skip_slowlog
-  complexity  O(N) where N is the size of the transaction
+  complexity  O(N) for a transaction of size N.
   route       refused
   across      keeps_keys
   args
@@ -210,7 +208,7 @@ CLUSTER FLUSHSLOT -3
   since       9.0.0
   flags       write admin no_async_loading
   acl         keyspace
-  complexity  O(N) where N is the number of keys in the slot, or O(1) without replicas and append-only file
+  complexity  O(N) for N keys in the slot, or O(1) without replicas and append-only file.
   route       refused
   unnamed     server
   args
@@ -225,7 +223,7 @@ CLUSTER FLUSHSLOTS 2
   summary     Take all slots from this node
   since       3.0.0
   flags       admin stale no_async_loading
-  complexity  O(1)
+  complexity  O(N) for N slots.
   route       refused
   reply       simple "OK"
 
@@ -246,7 +244,7 @@ CLUSTER GETKEYSINSLOT 4
   since       3.0.0
   flags       stale
   tips        nondeterministic_output
-  complexity  O(N) where N is the number of requested keys
+  complexity  O(N) for N returned names.
   route       refused
   args
     slot integer
@@ -258,7 +256,7 @@ CLUSTER GETSLOTMIGRATIONS 2
   summary     This shard's part in the latest slot migration
   since       9.0.0
   flags       admin stale no_async_loading
-  complexity  O(N) where N is the number of slot ranges in the migration
+  complexity  O(N) for N slot ranges in the migration.
   route       refused
   reply       array of map of bulk -> (bulk | int)
 
@@ -286,7 +284,7 @@ CLUSTER KEYSLOT 3
   summary     The slot of a key
   since       3.0.0
   flags       stale
-  complexity  O(N) where N is the number of bytes in the key
+  complexity  O(N) for a key name of N bytes.
   route       local
   args
     key string
@@ -298,7 +296,7 @@ CLUSTER LINKS 2
   since       7.0.0
   flags       stale
   tips        nondeterministic_output
-  complexity  O(N) where N is the total number of Cluster nodes
+  complexity  O(1)
   route       refused
   reply       array of map of bulk -> (bulk | int)
 
@@ -308,7 +306,7 @@ CLUSTER MEET -4
   since       3.0.0
   flags       admin stale no_async_loading
   complexity  O(1)
-  history     4.0.0 Added the optional `cluster_bus_port` argument.
+  history     4.0.0 The syntax has a second port.
   route       refused
   args
     ip string
@@ -321,7 +319,7 @@ CLUSTER MIGRATESLOTS -4
   summary     Move slots with their keys from this shard to others
   since       9.0.0
   flags       admin noscript stale no_async_loading no_multi
-  complexity  O(N) where N is the number of slots; the keys move in the background
+  complexity  O(N) for N slots; the keys move in the background.
   route       refused
   args
     migration+ block
@@ -337,7 +335,7 @@ CLUSTER MIGRATION -4
   summary     Move slots with their keys to this shard, or show or cancel such a migration
   since       8.4.0
   flags       admin noscript stale no_async_loading no_multi
-  complexity  O(N) where N is the number of slots; the keys move in the background
+  complexity  O(N) for N slots; the keys move in the background.
   route       refused
   args
     action oneof
@@ -377,7 +375,7 @@ CLUSTER NODES 2
   since       3.0.0
   flags       stale
   tips        nondeterministic_output
-  complexity  O(N) where N is the total number of Cluster nodes
+  complexity  O(N) for N servers.
   route       refused
   reply       verbatim
 
@@ -387,7 +385,7 @@ CLUSTER REPLICAS 3
   since       5.0.0
   flags       admin stale
   tips        nondeterministic_output
-  complexity  O(N) where N is the number of replicas.
+  complexity  O(N) for N servers.
   route       refused
   args
     node-id string
@@ -409,8 +407,7 @@ CLUSTER RESET -2
   summary     Make this node forget the cluster
   since       3.0.0
   flags       admin noscript stale
-  complexity  O(N) where N is the number of known nodes. The command may execute a FLUSHALL as a
-              side effect.
+  complexity  O(1)
   route       refused
   args
     reset-type? oneof
@@ -443,7 +440,7 @@ CLUSTER SETMAP 3
   summary     Hand this server a slot map, unless it knows a newer one
   since       7.2.0
   flags       admin noscript stale no_async_loading no_multi
-  complexity  O(N) where N is the number of slots
+  complexity  O(N) for N slots.
   route       refused
   args
     map string
@@ -471,7 +468,7 @@ CLUSTER SHARDS 2
   since       7.0.0
   flags       loading stale
   tips        nondeterministic_output
-  complexity  O(N) where N is the total number of cluster nodes
+  complexity  O(N) for N servers.
   route       refused
   reply       array of {slots: array of int 0..16383, nodes: array of map of bulk -> (bulk | int)}
 
@@ -481,7 +478,7 @@ CLUSTER SLAVES 3
   since       3.0.0
   flags       admin stale
   tips        nondeterministic_output
-  complexity  O(N) where N is the number of replicas.
+  complexity  O(N) for N servers.
   deprecated  5.0.0 `CLUSTER REPLICAS`
   route       refused
   args
@@ -494,7 +491,7 @@ CLUSTER SLOT-STATS -4
   since       7.2.0
   flags       stale loading
   tips        nondeterministic_output
-  complexity  O(N) where N is the number of slots asked for, O(N*log(N)) when they are ordered
+  complexity  O(N) for N slots asked for, O(N*log(N)) when they are ordered.
   route       local
   args
     filter oneof
@@ -515,9 +512,9 @@ CLUSTER SLOTS 2
   since       3.0.0
   flags       loading stale
   tips        nondeterministic_output
-  complexity  O(N) where N is the total number of Cluster nodes
-  history     4.0.0 Added node IDs.
-  history     7.0.0 Added additional networking metadata field.
+  complexity  O(N) for N servers.
+  history     4.0.0 Each server's id follows its port.
+  history     7.0.0 Each server's entry ends with a map for its other addresses.
   deprecated  7.0.0 `CLUSTER SHARDS`
   route       refused
   reply       array of array of any
@@ -541,7 +538,7 @@ CLUSTERSCAN -2
   acl         keyspace
   key         not_key at 1
   tips        nondeterministic_output request_policy:special response_policy:special
-  complexity  O(1) for every call, O(N) for a complete iteration over N keys
+  complexity  O(COUNT) for one call, and O(N) for a complete scan of N names.
   route       refused
   across      refused
   args

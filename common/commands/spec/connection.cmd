@@ -6,8 +6,8 @@ AUTH -2
   summary     Log in with a password, or as a named user
   since       1.0.0
   flags       noscript loading stale fast no_auth allow_busy
-  complexity  O(N) where N is the number of passwords defined for the user
-  history     6.0.0 Added ACL style (username and password).
+  complexity  O(N) for a user with N passwords.
+  history     6.0.0 A user's name can precede the password.
   route       local
   args
     username? string since=6.0.0
@@ -18,7 +18,7 @@ CLIENT -2
   summary     Inspect and control connections
   since       2.4.0
   acl         -
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 CLIENT CACHING 3
   status      built
@@ -108,16 +108,15 @@ CLIENT KILL -3
   summary     Close connections, by address or by filters
   since       2.4.0
   flags       admin noscript loading stale
-  complexity  O(N) where N is the number of client connections
-  history     2.8.12 Added new filter format.
-  history     2.8.12 `ID` option.
-  history     3.2.0 Added `master` type in for `TYPE` option.
-  history     5.0.0 Replaced `slave` `TYPE` with `replica`. `slave` still supported for backward
-              compatibility.
-  history     6.2.0 `LADDR` option.
-  history     7.4.0 `MAXAGE` option.
-  history     9.0.0 Added the `NAME`, `IDLE`, `FLAGS`, `LIB-NAME`, `LIB-VER`, `DB`, `CAPA` and `IP`
-              filters, the `NOT-` forms and the `primary` type.
+  complexity  O(N) for N connections.
+  history     2.8.12 Pairs of a keyword and a value select the connections.
+  history     2.8.12 `ID` selects one connection.
+  history     3.2.0 `TYPE master` selects the link to the primary.
+  history     5.0.0 `TYPE replica` means the same as `TYPE slave`.
+  history     6.2.0 `LADDR` selects by the server's own address.
+  history     7.4.0 `MAXAGE` selects old connections.
+  history     9.0.0 Selects by `CAPA`, `DB`, `FLAGS`, `IDLE`, `IP`, `LIB-NAME`, `LIB-VER`, `NAME` or `TYPE
+              primary`; `NOT-` inverts a filter.
   route       local
   args
     filter oneof
@@ -170,17 +169,16 @@ CLIENT LIST -2
   since       2.4.0
   flags       admin noscript loading stale
   tips        nondeterministic_output
-  complexity  O(N) where N is the number of client connections
-  history     2.8.12 Added unique client `id` field.
-  history     5.0.0 Added optional `TYPE` filter.
-  history     6.0.0 Added `user` field.
-  history     6.2.0 Added `argv-mem`, `tot-mem`, `laddr` and `redir` fields and the optional `ID`
-              filter.
-  history     7.0.0 Added `resp`, `multi-mem`, `rbs` and `rbp` fields.
-  history     7.0.3 Added `ssub` field.
-  history     8.1.0 Added the `USER`, `ADDR`, `LADDR`, `SKIPME` and `MAXAGE` filters.
-  history     9.0.0 Added the `NAME`, `IDLE`, `FLAGS`, `LIB-NAME`, `LIB-VER`, `DB`, `CAPA` and `IP`
-              filters, the `NOT-` forms and the `primary` type.
+  complexity  O(N) for N connections.
+  history     2.8.12 Each line begins with `id`.
+  history     5.0.0 `TYPE` selects one kind of connection.
+  history     6.0.0 Lines show `user`.
+  history     6.2.0 `ID` selects connections. Lines show `laddr`, `redir`, `argv-mem` and `tot-mem`.
+  history     7.0.0 Lines show `multi-mem`, `rbp`, `rbs` and `resp`.
+  history     7.0.3 `ssub` counts the subscribed shard channels.
+  history     8.1.0 Selects by `ADDR`, `LADDR`, `MAXAGE`, `SKIPME` or `USER`, as CLIENT KILL does.
+  history     9.0.0 Selects by `CAPA`, `DB`, `FLAGS`, `IDLE`, `IP`, `LIB-NAME`, `LIB-VER`, `NAME` or `TYPE
+              primary`; `NOT-` inverts a filter.
   route       local
   args
     client-type? oneof TYPE since=5.0.0
@@ -255,7 +253,7 @@ CLIENT PAUSE -3
   since       3.0.0
   flags       admin noscript loading stale
   complexity  O(1)
-  history     6.2.0 `CLIENT PAUSE WRITE` mode added along with the `mode` option.
+  history     6.2.0 With `WRITE`, reads continue.
   route       local
   args
     timeout integer
@@ -309,7 +307,7 @@ CLIENT TRACKING -3
   summary     Whether this connection is told when keys that it read change
   since       6.0.0
   flags       noscript loading stale
-  complexity  O(1). Some options may introduce additional complexity.
+  complexity  O(1) without prefixes.
   route       local
   args
     status oneof
@@ -337,7 +335,7 @@ CLIENT UNBLOCK -3
   summary     Wake another connection that waits in a blocking command
   since       5.0.0
   flags       admin noscript loading stale
-  complexity  O(log N) where N is the number of client connections
+  complexity  O(1)
   route       local
   args
     client-id integer
@@ -351,7 +349,7 @@ CLIENT UNPAUSE 2
   summary     End a CLIENT PAUSE
   since       6.2.0
   flags       admin noscript loading stale
-  complexity  O(N) Where N is the number of paused clients
+  complexity  O(N) for N waiting clients.
   route       local
   reply       simple "OK"
 
@@ -373,8 +371,7 @@ HELLO -1
   since       6.0.0
   flags       noscript loading stale fast no_auth allow_busy
   complexity  O(1)
-  history     6.2.0 `protover` made optional; when called without arguments the command reports the
-              current connection's context.
+  history     6.2.0 A plain `HELLO` describes the connection and keeps its protocol.
   route       local
   args
     arguments? block
@@ -405,7 +402,7 @@ QUIT -1
   since       1.0.0
   flags       noscript loading stale fast no_auth allow_busy
   complexity  O(1)
-  deprecated  7.2.0 just closing the connection
+  deprecated  7.2.0 no command: a client can disconnect at any time
   route       local
   reply       simple "OK"
 

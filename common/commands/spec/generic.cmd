@@ -5,7 +5,7 @@ BLESS -2
   summary     Protect keys from eviction
   since       8.12.0
   acl         -
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 BLESS CLEAR 4
   status      built
@@ -86,8 +86,7 @@ COPY -3
   summary     Duplicate the value of one key under another
   since       6.2.0
   flags       write denyoom
-  complexity  O(N) worst case for collections, where N is the number of nested items. O(1) for
-              string values.
+  complexity  O(N) for a value of size N.
   cost        linear
   key         RO access at 1
   key         OW update at 2
@@ -109,10 +108,7 @@ DEL -2
   since       1.0.0
   flags       write
   tips        request_policy:multi_shard response_policy:agg_sum
-  complexity  O(N) where N is the number of keys that will be removed. When a key to remove holds a
-              value other than a string, the individual complexity for this key is O(M) where M is
-              the number of elements in the list, set, sorted set or hash. Removing a single key
-              that holds a string value is O(1).
+  complexity  O(N) for N keys. Large values are freed later, in slices.
   cost        linear
   key         RM delete at 1 to -1
   needs       nothing
@@ -129,9 +125,7 @@ DUMP 2
   since       2.6.0
   flags       readonly
   tips        nondeterministic_output
-  complexity  O(1) to access the key and additional O(N*M) to serialize it, where N is the number of
-              Redis objects composing the value and M their average size. For small string values
-              the time complexity is thus O(1)+O(1*M) where M is small, so simply O(1).
+  complexity  O(N) for a value of size N.
   cost        linear
   key         RO access at 1
   route       one-slot
@@ -145,8 +139,8 @@ EXISTS -2
   since       1.0.0
   flags       readonly fast
   tips        request_policy:multi_shard response_policy:agg_sum
-  complexity  O(N) where N is the number of keys to check.
-  history     3.0.3 Accepts multiple `key` arguments.
+  complexity  O(N) for N keys.
+  history     3.0.3 One call can count several keys.
   key         RO at 1 to -1
   route       split:sum
   args
@@ -159,7 +153,7 @@ EXPIRE -3
   since       1.0.0
   flags       write fast
   complexity  O(1)
-  history     7.0.0 Added options: `NX`, `XX`, `GT` and `LT`.
+  history     7.0.0 `NX`, `XX`, `GT` or `LT` makes the change depend on the current deadline.
   key         RW update at 1
   needs       deadline
   route       one-slot
@@ -180,7 +174,7 @@ EXPIREAT -3
   since       1.2.0
   flags       write fast
   complexity  O(1)
-  history     7.0.0 Added options: `NX`, `XX`, `GT` and `LT`.
+  history     7.0.0 `NX`, `XX`, `GT` or `LT` makes the change depend on the current deadline.
   key         RW update at 1
   needs       deadline
   route       one-slot
@@ -214,8 +208,7 @@ KEYS 2
   flags       readonly
   acl         keyspace dangerous
   tips        request_policy:all_shards nondeterministic_output_order
-  complexity  O(N) with N being the number of keys in the database, under the assumption that the
-              key names in the database and the given pattern have limited length.
+  complexity  O(N) for N keys in the database.
   cost        linear all_keys
   route       all-shards:concat
   unnamed     search
@@ -230,13 +223,11 @@ MIGRATE -6
   flags       write
   acl         keyspace dangerous
   tips        nondeterministic_output
-  complexity  This command actually executes a DUMP+DEL in the source instance, and a RESTORE in the
-              target instance. See the pages of these commands for time complexity. Also an O(N)
-              data transfer between the two instances is performed.
-  history     3.0.0 Added the `COPY` and `REPLACE` options.
-  history     3.0.6 Added the `KEYS` option.
-  history     4.0.7 Added the `AUTH` option.
-  history     6.0.0 Added the `AUTH2` option.
+  complexity  O(N) for values of total size N.
+  history     3.0.0 `COPY` keeps the local key, and `REPLACE` overwrites the target's.
+  history     3.0.6 `KEYS` moves several keys at once.
+  history     4.0.7 `AUTH` sends a password to the target.
+  history     6.0.0 `AUTH2` logs in to the target as a named user.
   key         RW access delete at 3
   key         RW access delete incomplete after KEYS from -2 to -1
   extract     migrate
@@ -282,7 +273,7 @@ OBJECT -2
   summary     Inspect how a key is stored and used
   since       2.2.3
   acl         -
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 OBJECT ENCODING 3
   status      built
@@ -365,7 +356,7 @@ PEXPIRE -3
   since       2.6.0
   flags       write fast
   complexity  O(1)
-  history     7.0.0 Added options: `NX`, `XX`, `GT` and `LT`.
+  history     7.0.0 `NX`, `XX`, `GT` or `LT` makes the change depend on the current deadline.
   key         RW update at 1
   needs       deadline
   route       one-slot
@@ -386,7 +377,7 @@ PEXPIREAT -3
   since       2.6.0
   flags       write fast
   complexity  O(1)
-  history     7.0.0 Added options: `NX`, `XX`, `GT` and `LT`.
+  history     7.0.0 `NX`, `XX`, `GT` or `LT` makes the change depend on the current deadline.
   key         RW update at 1
   needs       deadline
   route       one-slot
@@ -420,7 +411,7 @@ PTTL 2
   flags       readonly fast
   tips        nondeterministic_output
   complexity  O(1)
-  history     2.8.0 Added the -2 reply.
+  history     2.8.0 A missing key gives -2.
   key         RO access at 1
   route       one-slot
   args
@@ -462,8 +453,7 @@ RENAMENX 3
   since       1.0.0
   flags       write fast
   complexity  O(1)
-  history     3.2.0 The command no longer returns an error when source and destination names are the
-              same.
+  history     3.2.0 Renaming a key to itself gives 0.
   key         RW access delete at 1
   key         OW insert at 2
   unnamed     backlinks
@@ -482,15 +472,11 @@ RESTORE -4
   since       2.6.0
   flags       write denyoom
   acl         keyspace dangerous
-  complexity  O(1) to create the new key and additional O(N*M) to reconstruct the serialized value,
-              where N is the number of Redis objects composing the value and M their average size.
-              For small string values the time complexity is thus O(1)+O(1*M) where M is small, so
-              simply O(1). However for sorted set values the complexity is O(N*M*log(N)) because
-              inserting values into sorted sets is O(log(N)).
+  complexity  O(N) for a value of size N.
   cost        linear
-  history     3.0.0 Added the `REPLACE` modifier.
-  history     5.0.0 Added the `ABSTTL` modifier.
-  history     5.0.0 Added the `IDLETIME` and `FREQ` options.
+  history     3.0.0 `REPLACE` overwrites an existing key.
+  history     5.0.0 With `ABSTTL`, `ttl` is a Unix time.
+  history     5.0.0 `IDLETIME` and `FREQ` set what eviction knows of the key's use.
   key         OW update at 1
   route       one-slot
   copies      timed
@@ -510,9 +496,8 @@ SCAN -2
   since       2.8.0
   flags       readonly
   tips        nondeterministic_output request_policy:special response_policy:special
-  complexity  O(1) for every call. O(N) for a complete iteration, including enough command calls for
-              the cursor to return back to 0. N is the number of elements inside the collection.
-  history     6.0.0 Added the `TYPE` subcommand.
+  complexity  O(COUNT) for one call, and O(N) for a complete scan of N names.
+  history     6.0.0 `TYPE` selects keys by the type of their value.
   route       all-shards:cursor
   unnamed     search
   args
@@ -528,16 +513,13 @@ SORT -2
   since       1.0.0
   flags       write denyoom
   acl         set sortedset list dangerous
-  complexity  O(N+M*log(M)) where N is the number of elements in the list or set to sort, and M the
-              number of returned elements. When the elements are not sorted, complexity is O(N).
+  complexity  O(N log N) for N elements.
   cost        linear
   key         RO access at 1
   key         RO access unknown
-  note        For the optional BY/GET keyword. It is marked 'unknown' because the key names derive
-              from the content of the key we sort
+  note        BY and GET read keys whose names are made from the elements
   key         OW update unknown
-  note        For the optional STORE keyword. It is marked 'unknown' because the keyword can appear
-              anywhere in the argument array
+  note        STORE names this key, at no fixed position
   extract     sort
   route       one-slot
   copies      values
@@ -562,13 +544,11 @@ SORT_RO -2
   since       7.0.0
   flags       readonly
   acl         set sortedset list dangerous
-  complexity  O(N+M*log(M)) where N is the number of elements in the list or set to sort, and M the
-              number of returned elements. When the elements are not sorted, complexity is O(N).
+  complexity  O(N log N) for N elements.
   cost        linear
   key         RO access at 1
   key         RO access unknown
-  note        For the optional BY/GET keyword. It is marked 'unknown' because the key names derive
-              from the content of the key we sort
+  note        BY and GET read keys whose names are made from the elements
   route       one-slot
   args
     key key @0
@@ -589,7 +569,7 @@ TOUCH -2
   since       3.2.1
   flags       readonly fast
   tips        request_policy:multi_shard response_policy:agg_sum
-  complexity  O(N) where N is the number of keys that will be touched.
+  complexity  O(N) for N keys.
   key         RO at 1 to -1
   route       split:sum
   args
@@ -603,7 +583,7 @@ TTL 2
   flags       readonly fast
   tips        nondeterministic_output
   complexity  O(1)
-  history     2.8.0 Added the -2 reply.
+  history     2.8.0 A missing key gives -2.
   key         RO access at 1
   route       one-slot
   args
@@ -628,9 +608,7 @@ UNLINK -2
   since       4.0.0
   flags       write fast
   tips        request_policy:multi_shard response_policy:agg_sum
-  complexity  O(1) for each key removed regardless of its size. Then the command does O(N) work in a
-              different thread in order to reclaim memory, where N is the number of allocations the
-              deleted objects where composed of.
+  complexity  O(N) for N keys. Large values are freed later, in slices.
   cost        linear
   key         RM delete at 1 to -1
   needs       nothing

@@ -5,7 +5,7 @@ PSUBSCRIBE -2
   summary     Receive the messages of channels whose names match patterns
   since       2.0.0
   flags       pubsub noscript loading stale
-  complexity  O(N) where N is the number of patterns to subscribe to.
+  complexity  O(N) for N channels or patterns.
   route       private:subscription
   args
     pattern+ pattern
@@ -16,8 +16,7 @@ PUBLISH 3
   summary     Send a message to a channel
   since       2.0.0
   flags       pubsub loading stale fast may_replicate
-  complexity  O(N+M) where N is the number of clients subscribed to the receiving channel and M is
-              the total number of subscribed patterns (by any client).
+  complexity  O(N + P) for N subscribers, and P patterns that clients have subscribed to.
   route       one-slot:channel
   args
     channel string
@@ -27,15 +26,14 @@ PUBLISH 3
 PUBSUB -2
   summary     Look at channels and their subscribers
   since       2.8.0
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 PUBSUB CHANNELS -2
   status      built
   summary     The channels that have subscribers
   since       2.8.0
   flags       pubsub loading stale
-  complexity  O(N) where N is the number of active channels, and assuming constant time pattern
-              matching (relatively short channels and patterns)
+  complexity  O(N) for N channels with subscribers.
   route       all-shards:concat
   args
     pattern? pattern
@@ -64,7 +62,7 @@ PUBSUB NUMSUB -2
   summary     Number of subscribers of each given channel
   since       2.8.0
   flags       pubsub loading stale
-  complexity  O(N) for the NUMSUB subcommand, where N is the number of requested channels
+  complexity  O(N) for N given channels.
   route       all-shards:pairs-sum
   args
     channel* string
@@ -75,8 +73,7 @@ PUBSUB SHARDCHANNELS -2
   summary     The sharded channels that have subscribers
   since       7.0.0
   flags       pubsub loading stale
-  complexity  O(N) where N is the number of active shard channels, and assuming constant time
-              pattern matching (relatively short shard channels).
+  complexity  O(N) for N channels with subscribers.
   route       all-shards:concat
   args
     pattern? pattern
@@ -87,7 +84,7 @@ PUBSUB SHARDNUMSUB -2
   summary     Number of subscribers of each given sharded channel
   since       7.0.0
   flags       pubsub loading stale
-  complexity  O(N) for the SHARDNUMSUB subcommand, where N is the number of requested shard channels
+  complexity  O(N) for N given channels.
   route       all-shards:pairs-sum
   args
     shardchannel* string
@@ -98,7 +95,7 @@ PUNSUBSCRIBE -1
   summary     Unsubscribe from some or all patterns
   since       2.0.0
   flags       pubsub noscript loading stale
-  complexity  O(N) where N is the number of patterns to unsubscribe.
+  complexity  O(N) for N channels or patterns.
   route       private:subscription
   args
     pattern* pattern
@@ -109,7 +106,7 @@ SPUBLISH 3
   summary     Send a message to a sharded channel
   since       7.0.0
   flags       pubsub loading stale fast may_replicate
-  complexity  O(N) where N is the number of clients subscribed to the receiving shard channel.
+  complexity  O(N) for N subscribers.
   key         not_key at 1
   route       one-slot:channel
   args
@@ -122,7 +119,7 @@ SSUBSCRIBE -2
   summary     Receive the messages of sharded channels
   since       7.0.0
   flags       pubsub noscript loading stale
-  complexity  O(N) where N is the number of shard channels to subscribe to.
+  complexity  O(N) for N channels or patterns.
   key         not_key at 1 to -1
   route       private:subscription
   args
@@ -134,7 +131,7 @@ SUBSCRIBE -2
   summary     Receive the messages of channels
   since       2.0.0
   flags       pubsub noscript loading stale
-  complexity  O(N) where N is the number of channels to subscribe to.
+  complexity  O(N) for N channels or patterns.
   route       private:subscription
   args
     channel+ string
@@ -145,7 +142,7 @@ SUNSUBSCRIBE -1
   summary     Unsubscribe from some or all sharded channels
   since       7.0.0
   flags       pubsub noscript loading stale
-  complexity  O(N) where N is the number of shard channels to unsubscribe.
+  complexity  O(N) for N channels or patterns.
   key         not_key at 1 to -1
   route       private:subscription
   args
@@ -157,7 +154,7 @@ UNSUBSCRIBE -1
   summary     Unsubscribe from some or all channels
   since       2.0.0
   flags       pubsub noscript loading stale
-  complexity  O(N) where N is the number of channels to unsubscribe.
+  complexity  O(N) for N channels or patterns.
   route       private:subscription
   args
     channel* string

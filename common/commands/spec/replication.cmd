@@ -19,14 +19,14 @@ FAILOVER -1
 GUARD -2
   summary     What sentinels and a server agree on
   since       7.2.0
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 GUARD ADOPT 4
   status      built
   summary     Hand this server the record that says who is primary, unless it has a newer one
   since       7.2.0
   flags       admin noscript loading stale no_multi allow_busy internal
-  complexity  O(N) where N is the number of groups
+  complexity  O(N) for N groups.
   route       refused
   args
     member-id string
@@ -38,7 +38,7 @@ GUARD BACKUP -2
   summary     Store the sentinels' whole record as a backup, or return the stored one
   since       7.2.0
   flags       admin noscript loading stale no_multi allow_busy internal
-  complexity  O(N) where N is the number of groups
+  complexity  O(N) for N groups.
   route       refused
   args
     backup block optional
@@ -65,7 +65,7 @@ GUARD FOUND 3
   summary     Keep this record of a deployment's founding, or hear of the one that there is
   since       7.2.0
   flags       admin noscript loading stale no_multi allow_busy internal
-  complexity  O(N) where N is the number of groups
+  complexity  O(N) for N groups.
   route       refused
   args
     record string
@@ -85,7 +85,7 @@ GUARD PROMISE 4
   summary     Reject the sentinels of lower generations from now on, and report the stored record
   since       7.2.0
   flags       admin noscript loading stale no_multi allow_busy internal
-  complexity  O(N) where N is the number of groups
+  complexity  O(N) for N groups.
   route       refused
   args
     member-id string
@@ -110,7 +110,7 @@ GUARD PROBE -2
   summary     Test the state file and this user's right to run a failover, or report which members have failed
   since       7.2.0
   flags       admin noscript loading stale no_multi allow_busy internal
-  complexity  O(N) where N is the number of failed members
+  complexity  O(N) for N failed members.
   route       refused
   args
     failures block optional
@@ -123,7 +123,7 @@ GUARD REPORT -2
   summary     Report the stored record, and whether this server would promise a new generation
   since       7.2.0
   flags       admin noscript loading stale no_multi allow_busy internal
-  complexity  O(N) where N is the number of groups
+  complexity  O(N) for N groups.
   route       refused
   args
     sentinel block optional
@@ -137,7 +137,7 @@ GUARD SHARE -5
   summary     Run ACL SETUSER, ACL DELUSER or CONFIG SET for every member of the deployment
   since       7.2.0
   flags       admin noscript loading stale no_multi internal
-  complexity  O(N) where N is the number of shared users and options
+  complexity  O(N) for N shared users and options.
   route       refused
   args
     command string
@@ -159,7 +159,7 @@ GUARD SYNC 7
   summary     Exchange the deployment's shared users and options with a sentinel
   since       7.2.0
   flags       admin noscript loading stale no_multi allow_busy skip_slowlog internal
-  complexity  O(N) where N is the number of shared users and options
+  complexity  O(N) for N shared users and options.
   route       refused
   args
     deployment string
@@ -185,6 +185,7 @@ PSYNC -3
   summary     Follow a primary from an offset on, as replicas do
   since       2.8.0
   flags       admin noscript no_async_loading no_multi
+  complexity  O(N) for N bytes that the replica lacks.
   route       refused
   args
     replicationid string
@@ -252,6 +253,7 @@ SYNC 1
   summary     Follow a primary, as old replicas do
   since       1.0.0
   flags       admin noscript no_async_loading no_multi
+  complexity  O(N) for N bytes that the replica lacks.
   route       refused
   reply       any
 
@@ -289,7 +291,7 @@ WAITAOF 4
 TRANSFER -2
   summary     What torc-ctl needs for backup, restore and import
   since       7.2.0
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 TRANSFER HELP 2
   status      built
@@ -368,7 +370,7 @@ TRANSFER CLAIM 3
   summary     Announce a long operation while this connection lasts, unless another one excludes it
   since       7.2.0
   flags       admin noscript no_multi stale internal
-  complexity  O(N) where N is the number of running operations
+  complexity  O(N) for N running operations.
   route       refused
   args
     operation string
@@ -409,7 +411,7 @@ TRANSFER SAVE 2
   summary     Save the restored data to disk and wait for it
   since       7.2.0
   flags       admin noscript no_async_loading no_multi internal
-  complexity  O(N) where N is the total number of keys in all databases
+  complexity  O(N) for N saved keys.
   route       refused
   reply       simple "OK"
 
@@ -427,7 +429,7 @@ TRANSFER OPTIONS -3
   summary     Which of these options are set for a whole deployment
   since       7.2.0
   flags       admin noscript loading stale internal
-  complexity  O(N) where N is the number of names
+  complexity  O(N) for N names.
   route       refused
   args
     name+ string
@@ -436,7 +438,7 @@ TRANSFER OPTIONS -3
 VERIFY -2
   summary     What torc-ctl needs to compare replicas with their primary, and to repair them
   since       7.2.0
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 VERIFY HELP 2
   status      built
@@ -452,7 +454,7 @@ VERIFY BEGIN -2
   summary     Hash the data here and on all replicas, at the current offset
   since       7.2.0
   flags       admin noscript no_multi stale internal
-  complexity  O(N) in the background, where N is the size of the data
+  complexity  O(N) for data of size N, in the background.
   route       refused
   args
     leaves? string
@@ -486,7 +488,7 @@ VERIFY KEYS 4
   summary     The keys of one leaf, with their digests
   since       7.2.0
   flags       admin noscript no_multi stale internal
-  complexity  O(N) where N is the number of keys in the leaf
+  complexity  O(N) for N keys in the leaf.
   route       refused
   args
     run string
@@ -498,7 +500,7 @@ VERIFY REPAIR 4
   summary     Send a key's current value to the replicas, unless it is large
   since       7.2.0
   flags       admin noscript no_multi stale internal
-  complexity  O(N) where N is the size of the value
+  complexity  O(N) for a value of size N.
   route       refused
   args
     database integer

@@ -6,9 +6,9 @@ EVAL -3
   summary     Run a Lua script
   since       2.6.0
   flags       noscript stale skip_monitor no_mandatory_keys script_runner may_replicate
-  complexity  Depends on the script that is executed.
+  complexity  The time of the Lua code, plus the time of the commands that it calls.
   key         RW access update at 2 count 0 first 1
-  note        We cannot tell how the keys will be used so we assume the worst, RW and UPDATE
+  note        The Lua code may read and write each of these keys
   unnamed     script
   route       one-slot
   copies      script
@@ -24,9 +24,9 @@ EVAL_RO -3
   summary     Run a Lua script that only reads
   since       7.0.0
   flags       readonly noscript stale skip_monitor no_mandatory_keys script_runner
-  complexity  Depends on the script that is executed.
+  complexity  The time of the Lua code, plus the time of the commands that it calls.
   key         RO access at 2 count 0 first 1
-  note        We cannot tell how the keys will be used so we assume the worst, RO and ACCESS
+  note        The Lua code may read each of these keys
   unnamed     script
   route       one-slot
   args
@@ -41,7 +41,7 @@ EVALSHA -3
   summary     Run a loaded Lua script by its digest
   since       2.6.0
   flags       noscript stale skip_monitor no_mandatory_keys script_runner may_replicate
-  complexity  Depends on the script that is executed.
+  complexity  The time of the Lua code, plus the time of the commands that it calls.
   key         RW access update at 2 count 0 first 1
   unnamed     script
   route       one-slot
@@ -58,7 +58,7 @@ EVALSHA_RO -3
   summary     Run a loaded read-only Lua script by its digest
   since       7.0.0
   flags       readonly noscript stale skip_monitor no_mandatory_keys script_runner
-  complexity  Depends on the script that is executed.
+  complexity  The time of the Lua code, plus the time of the commands that it calls.
   key         RO access at 2 count 0 first 1
   unnamed     script
   route       one-slot
@@ -74,9 +74,9 @@ FCALL -3
   summary     Call a function of a library
   since       7.0.0
   flags       noscript stale skip_monitor no_mandatory_keys script_runner may_replicate
-  complexity  Depends on the function that is executed.
+  complexity  The time of the Lua code, plus the time of the commands that it calls.
   key         RW access update at 2 count 0 first 1
-  note        We cannot tell how the keys will be used so we assume the worst, RW and UPDATE
+  note        The Lua code may read and write each of these keys
   unnamed     script
   route       one-slot
   copies      script
@@ -92,9 +92,9 @@ FCALL_RO -3
   summary     Call a function of a library that only reads
   since       7.0.0
   flags       readonly noscript stale skip_monitor no_mandatory_keys script_runner
-  complexity  Depends on the function that is executed.
+  complexity  The time of the Lua code, plus the time of the commands that it calls.
   key         RO access at 2 count 0 first 1
-  note        We cannot tell how the keys will be used so we assume the worst, RO and ACCESS
+  note        The Lua code may read each of these keys
   unnamed     script
   route       one-slot
   args
@@ -108,7 +108,7 @@ FUNCTION -2
   summary     Manage libraries of functions
   since       7.0.0
   acl         -
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 FUNCTION DELETE 3
   status      built
@@ -127,7 +127,7 @@ FUNCTION DUMP 2
   summary     Serialize all libraries for FUNCTION RESTORE
   since       7.0.0
   flags       noscript
-  complexity  O(N) where N is the number of functions
+  complexity  O(N) for N bytes of code.
   route       all-shards:any
   reply       bulk
 
@@ -137,7 +137,7 @@ FUNCTION FLUSH -2
   since       7.0.0
   flags       write noscript
   tips        request_policy:all_shards response_policy:all_succeeded
-  complexity  O(N) where N is the number of functions deleted
+  complexity  O(N) for N functions.
   route       all-shards:ok
   args
     flush-type? oneof
@@ -170,7 +170,7 @@ FUNCTION LIST -2
   since       7.0.0
   flags       noscript
   tips        nondeterministic_output_order
-  complexity  O(N) where N is the number of functions
+  complexity  O(N) for N functions.
   route       all-shards:any
   args
     library-name-pattern? string LIBRARYNAME
@@ -184,7 +184,7 @@ FUNCTION LOAD -3
   since       7.0.0
   flags       write denyoom noscript
   tips        request_policy:all_shards response_policy:all_succeeded
-  complexity  O(1) (considering compilation time is redundant)
+  complexity  O(N) for N bytes of code.
   route       all-shards:ok
   args
     replace? token REPLACE
@@ -197,7 +197,7 @@ FUNCTION RESTORE -3
   since       7.0.0
   flags       write denyoom noscript
   tips        request_policy:all_shards response_policy:all_succeeded
-  complexity  O(N) where N is the number of functions on the payload
+  complexity  O(N) for N bytes of code.
   route       all-shards:ok
   args
     serialized-value string
@@ -222,7 +222,7 @@ SCRIPT -2
   summary     Manage loaded Lua scripts
   since       2.6.0
   acl         -
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 SCRIPT DEBUG 3
   status      built
@@ -244,8 +244,7 @@ SCRIPT EXISTS -3
   since       2.6.0
   flags       noscript
   tips        request_policy:all_shards response_policy:agg_logical_and
-  complexity  O(N) with N being the number of scripts to check (so checking a single script is an
-              O(1) operation).
+  complexity  O(N) for N scripts.
   route       all-shards:all
   args
     sha1+ string
@@ -257,8 +256,8 @@ SCRIPT FLUSH -2
   since       2.6.0
   flags       noscript
   tips        request_policy:all_nodes response_policy:all_succeeded
-  complexity  O(N) with N being the number of scripts in cache
-  history     6.2.0 Added the `ASYNC` and `SYNC` flushing mode modifiers.
+  complexity  O(N) for N scripts.
+  history     6.2.0 `SYNC` and `ASYNC` are accepted.
   route       all-shards:ok
   args
     flush-type? oneof since=6.2.0
@@ -291,7 +290,7 @@ SCRIPT LOAD 3
   since       2.6.0
   flags       noscript stale
   tips        request_policy:all_nodes response_policy:all_succeeded
-  complexity  O(N) with N being the length in bytes of the script body.
+  complexity  O(N) for a script of N bytes.
   route       all-shards:ok
   args
     script string

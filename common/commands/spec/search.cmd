@@ -98,7 +98,7 @@ FT.CONFIG -2
   summary     The options of search, by their names in Redis Stack
   since       8.0.0
   acl         -
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 FT.CONFIG GET 3
   status      built
@@ -195,7 +195,7 @@ FT.CURSOR -2
   summary     Read the result of an aggregation in pages
   since       8.0.0
   acl         -
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 FT.CURSOR DEL 4
   status      built

@@ -3,14 +3,14 @@ group server
 ACL -2
   summary     Manage users and what they may do
   since       6.0.0
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 ACL CAT -2
   status      built
   summary     The categories of commands, or the commands of one
   since       6.0.0
   flags       noscript loading stale
-  complexity  O(1) since the categories and commands are a fixed set.
+  complexity  O(1)
   route       local
   args
     category? string
@@ -35,7 +35,7 @@ ACL DELUSER -3
   since       6.0.0
   flags       admin noscript loading stale
   tips        request_policy:all_nodes response_policy:all_succeeded
-  complexity  O(1) amortized time considering the typical user.
+  complexity  O(N) for N given users.
   route       all-shards:all
   args
     username+ string
@@ -93,10 +93,9 @@ ACL GETUSER 3
   summary     The rules of one user
   since       6.0.0
   flags       admin noscript loading stale
-  complexity  O(N). Where N is the number of password, command and pattern rules that the user has.
-  history     6.2.0 Added Pub/Sub channel patterns.
-  history     7.0.0 Added selectors and changed the format of key and channel patterns from a list
-              to their rule representation.
+  complexity  O(N) for N rules.
+  history     6.2.0 `channels` shows which channels the user may use.
+  history     7.0.0 The reply has `selectors`. `keys` and `channels` are strings in the syntax of ACL SETUSER.
   route       local
   args
     username string
@@ -118,7 +117,7 @@ ACL LIST 2
   summary     The rules of all users, as an ACL file has them
   since       6.0.0
   flags       admin noscript loading stale
-  complexity  O(N). Where N is the number of configured users.
+  complexity  O(N) for N users.
   route       local
   reply       array of bulk
 
@@ -127,7 +126,7 @@ ACL LOAD 2
   summary     Read the ACL file again
   since       6.0.0
   flags       admin noscript loading stale
-  complexity  O(N). Where N is the number of configured users.
+  complexity  O(N) for N users.
   route       all-shards:ok
   reply       simple "OK"
 
@@ -136,8 +135,8 @@ ACL LOG -2
   summary     Show or clear the log of denied commands and logins
   since       6.0.0
   flags       admin noscript loading stale
-  complexity  O(N) with N being the number of entries shown.
-  history     7.2.0 Added entry ID, timestamp created, and timestamp last updated.
+  complexity  O(N) for N entries.
+  history     7.2.0 Each entry has a number, and the times of its first and latest denial.
   route       local
   args
     operation? oneof
@@ -163,7 +162,7 @@ ACL SAVE 2
   since       6.0.0
   flags       admin noscript loading stale
   tips        request_policy:all_nodes response_policy:all_succeeded
-  complexity  O(N). Where N is the number of configured users.
+  complexity  O(N) for N users.
   route       all-shards:ok
   reply       simple "OK"
 
@@ -187,9 +186,10 @@ ACL SETUSER -3
   since       6.0.0
   flags       admin noscript loading stale
   tips        request_policy:all_nodes response_policy:all_succeeded
-  complexity  O(N). Where N is the number of rules provided.
-  history     6.2.0 Added Pub/Sub channel patterns.
-  history     7.0.0 Added selectors and key based permissions.
+  complexity  O(N) for N rules.
+  history     6.2.0 `&pattern` grants channels.
+  history     7.0.0 Parentheses enclose a further set of rights. `%R~` and `%W~` grant keys for reading or
+              writing alone.
   route       all-shards:ok
   args
     username string
@@ -201,7 +201,7 @@ ACL USERS 2
   summary     The names of all users
   since       6.0.0
   flags       admin noscript loading stale
-  complexity  O(N). Where N is the number of configured users.
+  complexity  O(N) for N users.
   route       local
   reply       array of bulk
 
@@ -217,7 +217,7 @@ ACL WHOAMI 2
 BACKUP -2
   summary     Write a backup into the server's folder
   since       8.10.0
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 BACKUP ABORT 2
   status      built
@@ -304,8 +304,8 @@ BGSAVE -1
   since       1.0.0
   flags       admin noscript no_async_loading
   complexity  O(1)
-  history     3.2.2 Added the `SCHEDULE` option.
-  history     8.1.0 Added the `CANCEL` option.
+  history     3.2.2 `SCHEDULE` postpones a snapshot that cannot start now.
+  history     8.1.0 `CANCEL` abandons the snapshot.
   route       all-shards:ok
   args
     operation? oneof
@@ -320,7 +320,7 @@ COMMAND -1
   flags       loading stale
   acl         connection
   tips        nondeterministic_output_order
-  complexity  O(N) where N is the total number of Redis commands
+  complexity  O(N) for N commands.
   route       local
   reply       array of ([bulk, int, set of simple, int, int, int, set of simple, set of bulk, set of
               any, array of any | set of any])
@@ -342,7 +342,7 @@ COMMAND DOCS -2
   flags       loading stale
   acl         connection
   tips        nondeterministic_output_order
-  complexity  O(N) where N is the number of commands to look up
+  complexity  O(N) for N commands.
   route       local
   args
     command-name* string
@@ -354,7 +354,7 @@ COMMAND GETKEYS -3
   since       2.8.13
   flags       loading stale
   acl         connection
-  complexity  O(N) where N is the number of arguments to the command
+  complexity  O(N) for N arguments.
   route       local
   args
     command string
@@ -367,7 +367,7 @@ COMMAND GETKEYSANDFLAGS -3
   since       7.0.0
   flags       loading stale
   acl         connection
-  complexity  O(N) where N is the number of arguments to the command
+  complexity  O(N) for N arguments.
   route       local
   args
     command string
@@ -391,8 +391,8 @@ COMMAND INFO -2
   flags       loading stale
   acl         connection
   tips        nondeterministic_output_order
-  complexity  O(N) where N is the number of commands to look up
-  history     7.0.0 Allowed to be called with no argument to get info on all commands.
+  complexity  O(N) for N commands.
+  history     7.0.0 Without names, it describes every command.
   route       local
   args
     command-name* string
@@ -406,7 +406,7 @@ COMMAND LIST -2
   flags       loading stale
   acl         connection
   tips        nondeterministic_output_order
-  complexity  O(N) where N is the total number of Redis commands
+  complexity  O(N) for N commands.
   route       local
   args
     filterby? oneof FILTERBY
@@ -418,7 +418,7 @@ COMMAND LIST -2
 COMMANDLOG -2
   summary     Look at the commands that took long, or had a large request or reply
   since       8.1.0
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 COMMANDLOG GET 4
   status      built
@@ -426,7 +426,7 @@ COMMANDLOG GET 4
   since       8.1.0
   flags       admin loading stale
   tips        request_policy:all_nodes nondeterministic_output
-  complexity  O(N) where N is the number of entries returned
+  complexity  O(N) for N entries.
   route       all-shards:concat
   args
     count integer
@@ -466,7 +466,7 @@ COMMANDLOG RESET 3
   since       8.1.0
   flags       admin loading stale
   tips        request_policy:all_nodes response_policy:all_succeeded
-  complexity  O(N) where N is the number of entries in the log
+  complexity  O(N) for N entries.
   route       all-shards:ok
   args
     type oneof
@@ -478,15 +478,15 @@ COMMANDLOG RESET 3
 CONFIG -2
   summary     Read and change the configuration
   since       2.0.0
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 CONFIG GET -3
   status      built
   summary     The values of the options whose names match patterns
   since       2.0.0
   flags       admin noscript loading stale
-  complexity  O(N) when N is the number of configuration parameters provided
-  history     7.0.0 Added the ability to pass multiple pattern parameters in one call
+  complexity  O(N) for N options.
+  history     7.0.0 One call can have several patterns.
   route       all-shards:any
   across      allowed
   args
@@ -528,8 +528,8 @@ CONFIG SET -4
   since       2.0.0
   flags       admin noscript loading stale
   tips        request_policy:all_nodes response_policy:all_succeeded
-  complexity  O(N) when N is the number of configuration parameters provided
-  history     7.0.0 Added the ability to set multiple parameters in one call.
+  complexity  O(N) for N options.
+  history     7.0.0 Several options can change together.
   route       all-shards:ok
   args
     data+ block
@@ -554,7 +554,7 @@ DEBUG -2
   summary     Tools for testing the server
   since       1.0.0
   flags       admin noscript loading stale
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
   syscmd
   route       all-shards:ok
   unnamed     server
@@ -567,9 +567,9 @@ FLUSHALL -1
   flags       write
   acl         keyspace dangerous
   tips        request_policy:all_shards response_policy:all_succeeded
-  complexity  O(N) where N is the total number of keys in all databases
-  history     4.0.0 Added the `ASYNC` flushing mode modifier.
-  history     6.2.0 Added the `SYNC` flushing mode modifier.
+  complexity  O(N) for N keys.
+  history     4.0.0 `ASYNC` is accepted.
+  history     6.2.0 `SYNC` is accepted.
   route       all-shards:ok
   unnamed     search
   args
@@ -585,9 +585,9 @@ FLUSHDB -1
   flags       write
   acl         keyspace dangerous
   tips        request_policy:all_shards response_policy:all_succeeded
-  complexity  O(N) where N is the number of keys in the selected database
-  history     4.0.0 Added the `ASYNC` flushing mode modifier.
-  history     6.2.0 Added the `SYNC` flushing mode modifier.
+  complexity  O(N) for N keys.
+  history     4.0.0 `ASYNC` is accepted.
+  history     6.2.0 `SYNC` is accepted.
   route       all-shards:ok
   unnamed     search
   args
@@ -599,7 +599,7 @@ FLUSHDB -1
 HOTKEYS -2
   summary     Find the keys that take the most CPU time and network bytes
   since       8.6.0
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 HOTKEYS GET 2
   status      built
@@ -607,7 +607,7 @@ HOTKEYS GET 2
   since       8.6.0
   flags       admin noscript
   tips        nondeterministic_output request_policy:special response_policy:special
-  complexity  O(K) where K is the number of keys returned
+  complexity  O(N) for N reported keys.
   route       all-shards:ok
   reply       null | array of (map of bulk -> any)
 
@@ -669,7 +669,7 @@ INFO -1
   acl         dangerous
   tips        nondeterministic_output request_policy:all_shards response_policy:special
   complexity  O(1)
-  history     7.0.0 Added support for taking multiple section arguments.
+  history     7.0.0 One call can name several sections.
   route       local
   args
     section* string
@@ -689,7 +689,7 @@ LASTSAVE 1
 LATENCY -2
   summary     Inspect latency spikes
   since       2.8.13
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 LATENCY DOCTOR 2
   status      built
@@ -728,7 +728,7 @@ LATENCY HISTOGRAM -2
   since       7.0.0
   flags       admin noscript loading stale
   tips        nondeterministic_output request_policy:all_nodes response_policy:special
-  complexity  O(N) where N is the number of commands with latency information being retrieved.
+  complexity  O(N) for N commands.
   route       local
   args
     command* string
@@ -773,6 +773,7 @@ LOLWUT -1
   summary     A picture made of letters, and the version
   since       5.0.0
   flags       readonly fast
+  complexity  O(1)
   route       local
   args
     version? integer VERSION
@@ -781,7 +782,7 @@ LOLWUT -1
 MEMORY -2
   summary     Look at what memory is used for
   since       4.0.0
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 MEMORY BIGKEYS -2
   status      built
@@ -837,7 +838,7 @@ MEMORY MALLOC-STATS 2
   summary     The allocator's statistics
   since       4.0.0
   tips        nondeterministic_output request_policy:all_shards response_policy:special
-  complexity  Depends on how much memory is allocated, could be slow
+  complexity  The time grows with the allocated memory.
   route       local
   reply       verbatim | bulk
 
@@ -846,7 +847,7 @@ MEMORY PURGE 2
   summary     Give memory back to the system where the allocator can
   since       4.0.0
   tips        request_policy:all_shards response_policy:all_succeeded
-  complexity  Depends on how much memory is allocated, could be slow
+  complexity  The time grows with the allocated memory.
   route       all-shards:ok
   reply       simple "OK"
 
@@ -864,7 +865,7 @@ MEMORY USAGE -3
   summary     How many bytes a key and its value take
   since       4.0.0
   flags       readonly
-  complexity  O(N) where N is the number of samples.
+  complexity  O(N) for N measured elements.
   key         RO at 2
   route       one-slot
   args
@@ -875,7 +876,7 @@ MEMORY USAGE -3
 MODULE -2
   summary     Load and unload modules
   since       4.0.0
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 MODULE HELP 2
   status      built
@@ -892,7 +893,7 @@ MODULE LIST 2
   since       4.0.0
   flags       admin noscript
   tips        nondeterministic_output_order
-  complexity  O(N) where N is the number of loaded modules.
+  complexity  O(1)
   route       local
   reply       array of {name: bulk, ver: int, path?: bulk, args?: array of bulk}
 
@@ -939,6 +940,7 @@ MONITOR 1
   summary     See every command as it runs
   since       1.0.0
   flags       admin noscript loading stale
+  complexity  O(N) for each reported command of N bytes.
   route       private:monitor
   reply       simple "OK"
 
@@ -948,15 +950,11 @@ RESTORE-ASKING -4
   since       3.0.0
   flags       write denyoom asking
   acl         keyspace dangerous
-  complexity  O(1) to create the new key and additional O(N*M) to reconstruct the serialized value,
-              where N is the number of Redis objects composing the value and M their average size.
-              For small string values the time complexity is thus O(1)+O(1*M) where M is small, so
-              simply O(1). However for sorted set values the complexity is O(N*M*log(N)) because
-              inserting values into sorted sets is O(log(N)).
+  complexity  O(N) for a value of size N.
   cost        linear
-  history     3.0.0 Added the `REPLACE` modifier.
-  history     5.0.0 Added the `ABSTTL` modifier.
-  history     5.0.0 Added the `IDLETIME` and `FREQ` options.
+  history     3.0.0 `REPLACE` overwrites an existing key.
+  history     5.0.0 With `ABSTTL`, `ttl` is a Unix time.
+  history     5.0.0 `IDLETIME` and `FREQ` set what eviction knows of the key's use.
   syscmd
   key         OW update at 1
   route       one-slot
@@ -976,7 +974,7 @@ SAVE 1
   summary     Save the data to disk and wait for it
   since       1.0.0
   flags       admin noscript no_async_loading no_multi
-  complexity  O(N) where N is the total number of keys in all databases
+  complexity  O(N) for N saved keys.
   route       all-shards:ok
   reply       simple "OK"
 
@@ -985,10 +983,10 @@ SHUTDOWN -1
   summary     Save if configured, and end the server
   since       1.0.0
   flags       admin noscript loading stale no_multi allow_busy
-  complexity  O(N) when saving, where N is the total number of keys in all databases when saving
-              data, otherwise O(1)
-  history     7.0.0 Added the `NOW`, `FORCE` and `ABORT` modifiers.
-  history     9.0.0 Added the `SAFE` and `FAILOVER` modifiers.
+  complexity  O(N) for N saved keys.
+  history     7.0.0 `NOW` skips the wait for replicas, `FORCE` exits despite a failed save, and `ABORT`
+              cancels a waiting shutdown.
+  history     9.0.0 `SAFE` and `FAILOVER` are accepted.
   route       refused
   args
     save-selector? oneof
@@ -1011,7 +1009,7 @@ SHUTDOWN -1
 SLOWLOG -2
   summary     Look at the commands that took long
   since       2.2.12
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 SLOWLOG GET -2
   status      built
@@ -1019,9 +1017,9 @@ SLOWLOG GET -2
   since       2.2.12
   flags       admin loading stale
   tips        request_policy:all_nodes nondeterministic_output
-  complexity  O(N) where N is the number of entries returned
-  history     4.0.0 Added client IP address, port and name to the reply.
-  history     8.10.0 Added the number of the command's words to the reply.
+  complexity  O(N) for N entries.
+  history     4.0.0 An entry says which client sent the command.
+  history     8.10.0 An entry says how many words the command had.
   route       all-shards:concat
   args
     count? integer
@@ -1053,7 +1051,7 @@ SLOWLOG RESET 2
   since       2.2.12
   flags       admin loading stale
   tips        request_policy:all_nodes response_policy:all_succeeded
-  complexity  O(N) where N is the number of entries in the slowlog
+  complexity  O(N) for N entries.
   route       all-shards:ok
   reply       simple "OK"
 
@@ -1063,7 +1061,7 @@ SWAPDB 3
   since       4.0.0
   flags       write fast
   acl         keyspace dangerous
-  complexity  O(N) where N is the count of clients watching or blocking on keys from both databases.
+  complexity  O(N) for N clients that watch keys or wait for keys.
   route       all-shards:ok
   unnamed     search
   args
@@ -1087,7 +1085,7 @@ SETTLE -5
   since       8.6.0
   flags       write admin noscript no_multi no_mandatory_keys internal
   tips        nondeterministic_output
-  complexity  O(N) where N is the number of items, at most 1024.
+  complexity  O(N) for N items, at most 1024.
   syscmd
   key         RW access update at 4 count 0 first 1 step 8
   route       refused

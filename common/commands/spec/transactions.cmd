@@ -6,7 +6,7 @@ DISCARD 1
   summary     Forget the queued commands and end the transaction
   since       2.0.0
   flags       noscript loading stale fast allow_busy
-  complexity  O(N), when N is the number of queued commands
+  complexity  O(N) for N queued commands.
   route       private:transaction
   reply       simple "OK"
 
@@ -15,8 +15,8 @@ EXEC -1
   summary     Run the queued commands atomically
   since       1.2.0
   flags       noscript loading stale skip_slowlog
-  complexity  Depends on commands in the transaction
-  history     9.2.0 Added the conditions `IFEQ`, `IFNE`, `NX` and `XX`.
+  complexity  The sum of the queued commands.
+  history     9.2.0 `IFEQ`, `IFNE`, `NX` and `XX` test keys before the transaction runs.
   extract     exec
   route       private:transaction
   args
@@ -54,7 +54,7 @@ WATCH -2
   summary     Let the next EXEC fail if one of these keys changes before it
   since       2.2.0
   flags       noscript loading stale fast allow_busy
-  complexity  O(1) for every key.
+  complexity  O(N) for N keys.
   key         RO at 1 to -1
   route       private:transaction
   args

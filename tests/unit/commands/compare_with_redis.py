@@ -6,7 +6,7 @@
     compare_with_redis.py --start [TORC] starts a private redis-server (and ends it), then as above; TORC may also be a
                                          program, which is started and ended too
 
-COMMAND, INFO, DOCS (all but summaries, which are our own words), LIST with its filters, COUNT, GETKEYS and
+COMMAND, INFO, DOCS (all but the prose, which is our own), LIST with its filters, COUNT, GETKEYS and
 GETKEYSANDFLAGS of fixed and of random commands. Torc follows 7.2: where that differs, since_7_0.tsv says in what and
 why, and a line there that no longer shows a difference is an error too. Ends in "N passed, N failed".
 """
@@ -67,11 +67,16 @@ class Server:
             self.buffer += data
 
 
+def without_note(fields):
+    """The note of a key spec is prose, so only its presence is compared."""
+    return dict(fields, notes="") if "notes" in fields else fields
+
+
 def plain(reply):
     """A RESP3 reply as Python values; sets sorted, types kept where they tell something apart."""
     tag, value = reply
     if tag == "%":
-        return {plain(k): plain(v) for k, v in value}
+        return without_note({plain(k): plain(v) for k, v in value})
     if tag == "~":
         return ("set", sorted((plain(v) for v in value), key=repr))
     if tag == "*":
@@ -106,13 +111,22 @@ def info_of(reply):
     return out
 
 
+def without_prose(docs):
+    """Of the history, the versions remain; of a replacement, the command that it begins with."""
+    docs = {k: v for k, v in docs.items() if k not in ("summary", "complexity")}
+    if "history" in docs:
+        docs["history"] = [version for version, _ in docs["history"][1]]
+    if "replaced_by" in docs:
+        docs["replaced_by"] = docs["replaced_by"].split("`")[:2]
+    return docs
+
+
 def docs_of(reply):
     out = {}
     for name, docs in reply.items():
         docs = dict(docs)
         subs = docs.pop("subcommands", {})
-        docs.pop("summary", None)
-        out[name] = docs
+        out[name] = without_prose(docs)
         out.update(docs_of(subs))
     return out
 
@@ -121,7 +135,7 @@ def info_of_json(table):
     tagged = lambda words: ("set", sorted(("+" + w for w in words), key=repr))  # noqa: E731
     out = {}
     for name, spec in table.items():
-        keys = [dict(k, flags=tagged(k["flags"])) for k in spec["keys"]]
+        keys = [dict(without_note(k), flags=tagged(k["flags"])) for k in spec["keys"]]
         out[name] = {"arity": spec["arity"], "flags": tagged(spec["flags"]), "first": spec["legacy"][0],
                      "last": spec["legacy"][1], "step": spec["legacy"][2], "acl": tagged(spec["acl"]),
                      "tips": ("set", sorted(spec["tips"], key=repr)), "keys": ("set", sorted(keys, key=repr)),
@@ -142,14 +156,14 @@ def docs_of_json(table):
 
     out = {}
     for name, spec in table.items():
-        docs = {k: v for k, v in spec["docs"].items() if k != "summary"}
+        docs = dict(spec["docs"])
         if "doc_flags" in docs:
             docs["doc_flags"] = tagged(docs["doc_flags"])
         if "history" in docs:
             docs["history"] = ("set", sorted(docs["history"], key=repr))
         if "arguments" in docs:
             docs["arguments"] = [argument(a) for a in docs["arguments"]]
-        out[name] = docs
+        out[name] = without_prose(docs)
     return out
 
 

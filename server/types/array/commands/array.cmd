@@ -20,7 +20,7 @@ ARDEL -3
   since       8.8.0
   level       modules
   flags       write fast
-  complexity  O(N) where N is the number of indexes.
+  complexity  O(N) for N indexes.
   key         RW delete at 1
   route       one-slot
   copies      same
@@ -35,7 +35,7 @@ ARDELRANGE -4
   since       8.8.0
   level       modules
   flags       write
-  complexity  O(N) where N is the number of elements deleted.
+  complexity  O(N) for N deleted elements.
   key         RW delete at 1
   route       one-slot
   copies      same
@@ -52,7 +52,7 @@ ARGET 3
   since       8.8.0
   level       modules
   flags       readonly fast
-  complexity  O(log(N)) where N is the number of elements.
+  complexity  O(log N) for an array of N elements.
   key         RO access at 1
   route       one-slot
   args
@@ -66,7 +66,7 @@ ARGETRANGE 4
   since       8.8.0
   level       modules
   flags       readonly
-  complexity  O(N) where N is the number of indexes in the range.
+  complexity  O(N) for N indexes in the range.
   key         RO access at 1
   route       one-slot
   args
@@ -116,7 +116,7 @@ ARINFO -2
   since       8.8.0
   level       modules
   flags       readonly
-  complexity  O(1), or with FULL O(N) where N is the number of slices.
+  complexity  O(1). FULL adds O(N) for an array of N slices.
   key         RO access at 1
   route       one-slot
   args
@@ -130,7 +130,7 @@ ARINSERT -3
   since       8.8.0
   level       modules
   flags       write denyoom fast
-  complexity  O(N) where N is the number of values.
+  complexity  O(N) for N given values.
   key         RW update at 1
   route       one-slot
   copies      same
@@ -145,7 +145,7 @@ ARLASTITEMS -3
   since       8.8.0
   level       modules
   flags       readonly
-  complexity  O(N) where N is the number of elements returned.
+  complexity  O(N) for a reply of N elements.
   key         RO access at 1
   route       one-slot
   args
@@ -173,7 +173,7 @@ ARMGET -3
   since       8.8.0
   level       modules
   flags       readonly fast
-  complexity  O(N) where N is the number of indexes.
+  complexity  O(N) for N indexes.
   key         RO access at 1
   route       one-slot
   args
@@ -187,7 +187,7 @@ ARMSET -4
   since       8.8.0
   level       modules
   flags       write denyoom fast
-  complexity  O(N) where N is the number of values.
+  complexity  O(N) for N given values.
   key         RW update at 1
   route       one-slot
   copies      same
@@ -217,7 +217,7 @@ AROP -5
   since       8.8.0
   level       modules
   flags       readonly
-  complexity  O(N) where N is the number of elements in the range.
+  complexity  O(N) for N elements in the range.
   cost        linear
   key         RO access at 1
   route       one-slot
@@ -244,7 +244,7 @@ ARRING -4
   since       8.8.0
   level       modules
   flags       write denyoom
-  complexity  O(N) where N is the number of values, plus the elements kept if the size changes.
+  complexity  O(N) for N values, plus the elements kept if the size changes.
   key         RW update at 1
   route       one-slot
   copies      same
@@ -260,7 +260,7 @@ ARSCAN -4
   since       8.8.0
   level       modules
   flags       readonly
-  complexity  O(N) where N is the number of elements returned.
+  complexity  O(N) for a reply of N elements.
   key         RO access at 1
   route       one-slot
   args
@@ -291,7 +291,7 @@ ARSET -4
   since       8.8.0
   level       modules
   flags       write denyoom fast
-  complexity  O(N) where N is the number of values.
+  complexity  O(N) for N given values.
   key         RW update at 1
   route       one-slot
   copies      same

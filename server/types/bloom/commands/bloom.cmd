@@ -25,7 +25,7 @@ BF.ADD 3
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(K) for each item and sub-filter, where K is the number of hash functions.
+  complexity  O(F*K) for each item, with F sub-filters and K hash functions.
   key         RW insert at 1
   route       one-slot
   copies      same
@@ -40,7 +40,7 @@ BF.MADD -3
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(K) for each item and sub-filter, where K is the number of hash functions.
+  complexity  O(F*K) for each item, with F sub-filters and K hash functions.
   key         RW insert at 1
   route       one-slot
   copies      same
@@ -55,7 +55,7 @@ BF.INSERT -4
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(K) for each item and sub-filter, where K is the number of hash functions.
+  complexity  O(F*K) for each item, with F sub-filters and K hash functions.
   key         RW insert at 1
   route       one-slot
   copies      same
@@ -78,7 +78,7 @@ BF.EXISTS 3
   since       8.0.0
   level       modules
   flags       readonly fast
-  complexity  O(K) for each item and sub-filter, where K is the number of hash functions.
+  complexity  O(F*K) for each item, with F sub-filters and K hash functions.
   key         RO access at 1
   route       one-slot
   args
@@ -92,7 +92,7 @@ BF.MEXISTS -3
   since       8.0.0
   level       modules
   flags       readonly fast
-  complexity  O(K) for each item and sub-filter, where K is the number of hash functions.
+  complexity  O(F*K) for each item, with F sub-filters and K hash functions.
   key         RO access at 1
   route       one-slot
   args
@@ -140,7 +140,7 @@ BF.DEBUG 2
   since       8.0.0
   level       modules
   flags       readonly fast
-  complexity  O(F) where F is the number of sub-filters.
+  complexity  O(F) for F sub-filters.
   key         RO access at 1
   route       one-slot
   args
@@ -153,7 +153,7 @@ BF.SCANDUMP 3
   since       8.0.0
   level       modules
   flags       readonly fast
-  complexity  O(N) where N is the size of the chunk.
+  complexity  O(N) for a chunk of N bytes.
   cost        linear
   key         RO access at 1
   route       one-slot
@@ -168,7 +168,7 @@ BF.LOADCHUNK 4
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(N) where N is the size of the chunk.
+  complexity  O(N) for a chunk of N bytes.
   cost        linear
   key         RW update at 1
   route       one-slot

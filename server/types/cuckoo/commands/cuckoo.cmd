@@ -25,7 +25,7 @@ CF.ADD 3
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(F+I) for each item, where F is the number of sub-filters and I is MAXITERATIONS.
+  complexity  O(F + MAXITERATIONS) for each item, in a filter that has grown to F sub-filters.
   key         RW insert at 1
   route       one-slot
   copies      same
@@ -40,7 +40,7 @@ CF.ADDNX 3
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(F+I) for each item, where F is the number of sub-filters and I is MAXITERATIONS.
+  complexity  O(F + MAXITERATIONS) for each item, in a filter that has grown to F sub-filters.
   key         RW insert at 1
   route       one-slot
   copies      same
@@ -55,7 +55,7 @@ CF.INSERT -4
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(F+I) for each item, where F is the number of sub-filters and I is MAXITERATIONS.
+  complexity  O(F + MAXITERATIONS) for each item, in a filter that has grown to F sub-filters.
   key         RW insert at 1
   route       one-slot
   copies      same
@@ -72,7 +72,7 @@ CF.INSERTNX -4
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(F+I) for each item, where F is the number of sub-filters and I is MAXITERATIONS.
+  complexity  O(F + MAXITERATIONS) for each item, in a filter that has grown to F sub-filters.
   key         RW insert at 1
   route       one-slot
   copies      same
@@ -89,7 +89,7 @@ CF.EXISTS 3
   since       8.0.0
   level       modules
   flags       readonly fast
-  complexity  O(F) for each item, where F is the number of sub-filters.
+  complexity  O(F) for each item, in a filter that has grown to F sub-filters.
   key         RO access at 1
   route       one-slot
   args
@@ -103,7 +103,7 @@ CF.MEXISTS -3
   since       8.0.0
   level       modules
   flags       readonly fast
-  complexity  O(F) for each item, where F is the number of sub-filters.
+  complexity  O(F) for each item, in a filter that has grown to F sub-filters.
   key         RO access at 1
   route       one-slot
   args
@@ -117,7 +117,7 @@ CF.COUNT 3
   since       8.0.0
   level       modules
   flags       readonly fast
-  complexity  O(F) for each item, where F is the number of sub-filters.
+  complexity  O(F) for each item, in a filter that has grown to F sub-filters.
   key         RO access at 1
   route       one-slot
   args
@@ -131,7 +131,7 @@ CF.DEL 3
   since       8.0.0
   level       modules
   flags       write fast
-  complexity  O(F) for each item, where F is the number of sub-filters.
+  complexity  O(F) for each item, in a filter that has grown to F sub-filters.
   key         RW delete at 1
   route       one-slot
   copies      same
@@ -146,7 +146,7 @@ CF.COMPACT 2
   since       8.0.0
   level       modules
   flags       write
-  complexity  O(N) where N is the size of the filter.
+  complexity  O(N) for a filter of N bytes.
   cost        linear
   key         RW update at 1
   route       one-slot
@@ -187,7 +187,7 @@ CF.SCANDUMP 3
   since       8.0.0
   level       modules
   flags       readonly fast
-  complexity  O(N) where N is the size of the chunk.
+  complexity  O(N) for a chunk of N bytes.
   cost        linear
   key         RO access at 1
   route       one-slot
@@ -202,7 +202,7 @@ CF.LOADCHUNK 4
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(N) where N is the size of the chunk.
+  complexity  O(N) for a chunk of N bytes.
   cost        linear
   key         RW update at 1
   route       one-slot

@@ -6,8 +6,8 @@ HDEL -3
   summary     Remove fields from a hash
   since       2.0.0
   flags       write fast
-  complexity  O(N) where N is the number of fields to be removed.
-  history     2.4.0 Accepts multiple `field` arguments.
+  complexity  O(N) for N given fields.
+  history     2.4.0 One call can delete several fields.
   key         RW delete at 1
   route       one-slot
   copies      same
@@ -34,7 +34,7 @@ HEXPIRE -6
   summary     Let fields of a hash vanish after so many seconds
   since       7.4.0
   flags       write fast
-  complexity  O(N) where N is the number of specified fields
+  complexity  O(N) for N given fields.
   key         RW update at 1
   route       one-slot
   copies      timed
@@ -56,7 +56,7 @@ HEXPIREAT -6
   summary     Let fields of a hash vanish at a Unix time in seconds
   since       7.4.0
   flags       write fast
-  complexity  O(N) where N is the number of specified fields
+  complexity  O(N) for N given fields.
   key         RW update at 1
   route       one-slot
   copies      same
@@ -78,7 +78,7 @@ HEXPIRETIME -5
   summary     The Unix times in seconds at which fields of a hash will vanish
   since       7.4.0
   flags       readonly fast
-  complexity  O(N) where N is the number of specified fields
+  complexity  O(N) for N given fields.
   key         RO access at 1
   route       one-slot
   args
@@ -107,7 +107,7 @@ HGETALL 2
   since       2.0.0
   flags       readonly
   tips        nondeterministic_output_order
-  complexity  O(N) where N is the size of the hash.
+  complexity  O(N) for N fields in the hash.
   cost        linear
   key         RO access at 1
   route       one-slot
@@ -120,7 +120,7 @@ HGETDEL -5
   summary     The values of fields of a hash, which are then removed
   since       8.0.0
   flags       write fast
-  complexity  O(N) where N is the number of specified fields
+  complexity  O(N) for N given fields.
   key         RW access delete at 1
   route       one-slot
   copies      same
@@ -136,9 +136,9 @@ HGETEX -5
   summary     The values of fields of a hash, setting or clearing their time to live
   since       8.0.0
   flags       write fast
-  complexity  O(N) where N is the number of specified fields
+  complexity  O(N) for N given fields.
   key         RW access update at 1
-  note        RW and UPDATE because it changes the TTL
+  note        Setting or clearing a deadline is a write
   route       one-slot
   copies      ex_px
   args
@@ -158,7 +158,7 @@ HIMPORT -2
   summary     Write many hashes without repeating their field names
   since       8.10.0
   level       extended
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 HIMPORT DISCARD 3
   status      built
@@ -258,7 +258,7 @@ HKEYS 2
   since       2.0.0
   flags       readonly
   tips        nondeterministic_output_order
-  complexity  O(N) where N is the size of the hash.
+  complexity  O(N) for N fields in the hash.
   cost        linear
   key         RO access at 1
   route       one-slot
@@ -283,7 +283,7 @@ HMGET -3
   summary     The values of several fields of a hash
   since       2.0.0
   flags       readonly fast
-  complexity  O(N) where N is the number of fields being requested.
+  complexity  O(N) for N given fields.
   key         RO access at 1
   route       one-slot
   args
@@ -296,8 +296,8 @@ HMSET -4
   summary     Set several fields of a hash, under its old name
   since       2.0.0
   flags       write denyoom fast
-  complexity  O(N) where N is the number of fields being set.
-  deprecated  4.0.0 `HSET` with multiple field-value pairs
+  complexity  O(N) for N given fields.
+  deprecated  4.0.0 `HSET`
   key         RW update at 1
   route       one-slot
   copies      same
@@ -313,7 +313,7 @@ HPERSIST -5
   summary     Take the time to live of fields of a hash away
   since       7.4.0
   flags       write fast
-  complexity  O(N) where N is the number of specified fields
+  complexity  O(N) for N given fields.
   key         RW update at 1
   route       one-slot
   copies      same
@@ -329,7 +329,7 @@ HPEXPIRE -6
   summary     Let fields of a hash vanish after so many milliseconds
   since       7.4.0
   flags       write fast
-  complexity  O(N) where N is the number of specified fields
+  complexity  O(N) for N given fields.
   key         RW update at 1
   route       one-slot
   copies      timed
@@ -351,7 +351,7 @@ HPEXPIREAT -6
   summary     Let fields of a hash vanish at a Unix time in milliseconds
   since       7.4.0
   flags       write fast
-  complexity  O(N) where N is the number of specified fields
+  complexity  O(N) for N given fields.
   key         RW update at 1
   route       one-slot
   copies      same
@@ -373,7 +373,7 @@ HPEXPIRETIME -5
   summary     The Unix times in milliseconds at which fields of a hash will vanish
   since       7.4.0
   flags       readonly fast
-  complexity  O(N) where N is the number of specified fields
+  complexity  O(N) for N given fields.
   key         RO access at 1
   route       one-slot
   args
@@ -388,7 +388,7 @@ HPTTL -5
   summary     Milliseconds that fields of a hash have left to live
   since       7.4.0
   flags       readonly fast
-  complexity  O(N) where N is the number of specified fields
+  complexity  O(N) for N given fields.
   key         RO access at 1
   route       one-slot
   args
@@ -404,7 +404,7 @@ HRANDFIELD -2
   since       6.2.0
   flags       readonly
   tips        nondeterministic_output
-  complexity  O(N) where N is the number of fields returned
+  complexity  O(N) for N returned fields.
   key         RO access at 1
   route       one-slot
   args
@@ -420,9 +420,8 @@ HSCAN -3
   since       2.8.0
   flags       readonly
   tips        nondeterministic_output
-  complexity  O(1) for every call. O(N) for a complete iteration, including enough command calls for
-              the cursor to return back to 0. N is the number of elements inside the collection.
-  history     7.4.0 Added the `NOVALUES` option.
+  complexity  O(COUNT) for one call, and O(N) for a complete scan of N names.
+  history     7.4.0 `NOVALUES` returns only the names.
   key         RO access at 1
   route       one-slot
   args
@@ -438,9 +437,8 @@ HSET -4
   summary     Set fields of a hash
   since       2.0.0
   flags       write denyoom fast
-  complexity  O(1) for each field/value pair added, so O(N) to add N field/value pairs when the
-              command is called with multiple field/value pairs.
-  history     4.0.0 Accepts multiple `field` and `value` arguments.
+  complexity  O(N) for N given fields.
+  history     4.0.0 One call can write several fields.
   key         RW update at 1
   route       one-slot
   copies      same
@@ -456,7 +454,7 @@ HSETEX -6
   summary     Set fields of a hash, with conditions and a time to live if wanted
   since       8.0.0
   flags       write denyoom fast
-  complexity  O(N) where N is the number of fields being set.
+  complexity  O(N) for N given fields.
   key         RW update at 1
   route       one-slot
   copies      ex_px
@@ -514,7 +512,7 @@ HTTL -5
   summary     Seconds that fields of a hash have left to live
   since       7.4.0
   flags       readonly fast
-  complexity  O(N) where N is the number of specified fields
+  complexity  O(N) for N given fields.
   key         RO access at 1
   route       one-slot
   args
@@ -530,7 +528,7 @@ HVALS 2
   since       2.0.0
   flags       readonly
   tips        nondeterministic_output_order
-  complexity  O(N) where N is the size of the hash.
+  complexity  O(N) for N fields in the hash.
   cost        linear
   key         RO access at 1
   route       one-slot

@@ -7,7 +7,7 @@ JSON.SET -4
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the old and new values.
+  complexity  O(M + N) for a path that visits M values, and old and new values of size N.
   key         RW update at 1
   route       one-slot
   copies      same
@@ -49,7 +49,7 @@ JSON.MERGE -4
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the patch.
+  complexity  O(M + N) for a path that visits M values, and a patch of size N.
   key         RW update at 1
   route       one-slot
   copies      same
@@ -65,7 +65,7 @@ JSON.GET -2
   since       8.0.0
   level       modules
   flags       readonly
-  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the reply.
+  complexity  O(M + N) for a path that visits M values, and a reply of size N.
   key         RO access at 1
   route       one-slot
   args
@@ -97,7 +97,7 @@ JSON.DEL -2
   since       8.0.0
   level       modules
   flags       write
-  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the deleted values.
+  complexity  O(M + N) for a path that visits M values, and deleted values of size N.
   key         RW delete at 1
   route       one-slot
   copies      same
@@ -112,7 +112,7 @@ JSON.FORGET -2
   since       8.0.0
   level       modules
   flags       write
-  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the deleted values.
+  complexity  O(M + N) for a path that visits M values, and deleted values of size N.
   key         RW delete at 1
   route       one-slot
   copies      same
@@ -127,7 +127,7 @@ JSON.CLEAR -2
   since       8.0.0
   level       modules
   flags       write
-  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the deleted values.
+  complexity  O(M + N) for a path that visits M values, and deleted values of size N.
   key         RW update at 1
   route       one-slot
   copies      same
@@ -142,7 +142,7 @@ JSON.TYPE -2
   since       8.0.0
   level       modules
   flags       readonly
-  complexity  O(M) where M is the number of values that the path visits.
+  complexity  O(M) for a path that visits M values.
   key         RO access at 1
   route       one-slot
   args
@@ -156,7 +156,7 @@ JSON.RESP -2
   since       8.0.0
   level       modules
   flags       readonly
-  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the reply.
+  complexity  O(M + N) for a path that visits M values, and a reply of size N.
   key         RO access at 1
   route       one-slot
   args
@@ -170,7 +170,7 @@ JSON.TOGGLE 3
   since       8.0.0
   level       modules
   flags       write
-  complexity  O(M) where M is the number of values that the path visits.
+  complexity  O(M) for a path that visits M values.
   key         RW access update at 1
   route       one-slot
   copies      same
@@ -185,7 +185,7 @@ JSON.NUMINCRBY 4
   since       8.0.0
   level       modules
   flags       write
-  complexity  O(M) where M is the number of values that the path visits.
+  complexity  O(M) for a path that visits M values.
   key         RW access update at 1
   route       one-slot
   copies      same
@@ -201,7 +201,7 @@ JSON.NUMMULTBY 4
   since       8.0.0
   level       modules
   flags       write
-  complexity  O(M) where M is the number of values that the path visits.
+  complexity  O(M) for a path that visits M values.
   key         RW access update at 1
   route       one-slot
   copies      same
@@ -217,7 +217,7 @@ JSON.NUMPOWBY 4
   since       8.0.0
   level       modules
   flags       write
-  complexity  O(M) where M is the number of values that the path visits.
+  complexity  O(M) for a path that visits M values.
   key         RW access update at 1
   route       one-slot
   copies      same
@@ -233,7 +233,7 @@ JSON.STRAPPEND -3
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(M) where M is the number of values that the path visits.
+  complexity  O(M) for a path that visits M values.
   key         RW access update at 1
   route       one-slot
   copies      same
@@ -249,7 +249,7 @@ JSON.STRLEN -2
   since       8.0.0
   level       modules
   flags       readonly
-  complexity  O(M) where M is the number of values that the path visits.
+  complexity  O(M) for a path that visits M values.
   key         RO access at 1
   route       one-slot
   args
@@ -263,7 +263,7 @@ JSON.ARRAPPEND -3
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(M) where M is the number of values that the path visits.
+  complexity  O(M) for a path that visits M values.
   key         RW access update at 1
   route       one-slot
   copies      same
@@ -279,7 +279,7 @@ JSON.ARRINSERT -5
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(M) where M is the number of values that the path visits.
+  complexity  O(M) for a path that visits M values.
   key         RW access update at 1
   route       one-slot
   copies      same
@@ -296,7 +296,7 @@ JSON.ARRINDEX -4
   since       8.0.0
   level       modules
   flags       readonly
-  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the arrays.
+  complexity  O(M + N) for a path that visits M values, and arrays of size N.
   cost        linear
   key         RO access at 1
   route       one-slot
@@ -315,7 +315,7 @@ JSON.ARRLEN -2
   since       8.0.0
   level       modules
   flags       readonly
-  complexity  O(M) where M is the number of values that the path visits.
+  complexity  O(M) for a path that visits M values.
   key         RO access at 1
   route       one-slot
   args
@@ -329,7 +329,7 @@ JSON.ARRPOP -2
   since       8.0.0
   level       modules
   flags       write
-  complexity  O(M) where M is the number of values that the path visits.
+  complexity  O(M) for a path that visits M values.
   key         RW access update at 1
   route       one-slot
   copies      same
@@ -347,7 +347,7 @@ JSON.ARRTRIM 5
   since       8.0.0
   level       modules
   flags       write
-  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the deleted values.
+  complexity  O(M + N) for a path that visits M values, and deleted values of size N.
   key         RW access update at 1
   route       one-slot
   copies      same
@@ -364,7 +364,7 @@ JSON.OBJKEYS -2
   since       8.0.0
   level       modules
   flags       readonly
-  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the reply.
+  complexity  O(M + N) for a path that visits M values, and a reply of size N.
   key         RO access at 1
   route       one-slot
   args
@@ -378,7 +378,7 @@ JSON.OBJLEN -2
   since       8.0.0
   level       modules
   flags       readonly
-  complexity  O(M) where M is the number of values that the path visits.
+  complexity  O(M) for a path that visits M values.
   key         RO access at 1
   route       one-slot
   args
@@ -390,7 +390,7 @@ JSON.DEBUG -2
   summary     Inspect JSON documents
   since       8.0.0
   level       modules
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 JSON.DEBUG MEMORY -3
   status      built
@@ -398,7 +398,7 @@ JSON.DEBUG MEMORY -3
   since       8.0.0
   level       modules
   flags       readonly
-  complexity  O(M) where M is the number of values that the path visits.
+  complexity  O(M) for a path that visits M values.
   key         RO at 2
   route       one-slot
   args

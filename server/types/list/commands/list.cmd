@@ -32,7 +32,7 @@ BLMOVEM -6
   since       8.10.0
   level       extended
   flags       write denyoom blocking
-  complexity  O(N) where N is the number of elements returned
+  complexity  O(N) for N moved elements.
   key         RW access delete at 1
   needs       end LEFT at 3 count at 7
   key         RW insert at 2
@@ -64,8 +64,7 @@ BLMPOP -5
   summary     Wait until one of several lists has elements, and take some
   since       7.0.0
   flags       write blocking
-  complexity  O(N+M) where N is the number of provided keys and M is the number of elements
-              returned.
+  complexity  O(K + N) for K keys and N removed elements.
   key         RW access delete at 2 count 0 first 1
   needs       end LEFT at keys+1 count at keys+3
   route       private:blocking
@@ -86,8 +85,8 @@ BLPOP -3
   summary     Wait until one of several lists has an element, and take its first
   since       2.0.0
   flags       write blocking
-  complexity  O(N) where N is the number of provided keys.
-  history     6.0.0 `timeout` is interpreted as a double instead of an integer.
+  complexity  O(N) for N keys.
+  history     6.0.0 The wait can last a fraction of a second.
   key         RW access delete at 1 to -2
   needs       first
   route       private:blocking
@@ -103,8 +102,8 @@ BRPOP -3
   summary     Wait until one of several lists has an element, and take its last
   since       2.0.0
   flags       write blocking
-  complexity  O(N) where N is the number of provided keys.
-  history     6.0.0 `timeout` is interpreted as a double instead of an integer.
+  complexity  O(N) for N keys.
+  history     6.0.0 The wait can last a fraction of a second.
   key         RW access delete at 1 to -2
   needs       last
   route       private:blocking
@@ -121,8 +120,8 @@ BRPOPLPUSH 4
   since       2.2.0
   flags       write denyoom blocking
   complexity  O(1)
-  history     6.0.0 `timeout` is interpreted as a double instead of an integer.
-  deprecated  6.2.0 `BLMOVE` with the `RIGHT` and `LEFT` arguments
+  history     6.0.0 The wait can last a fraction of a second.
+  deprecated  6.2.0 `BLMOVE` source destination RIGHT LEFT timeout
   key         RW access delete at 1
   needs       last
   key         RW insert at 2
@@ -141,8 +140,7 @@ LINDEX 3
   summary     The element of a list at an index
   since       1.0.0
   flags       readonly
-  complexity  O(N) where N is the number of elements to traverse to get to the element at index.
-              This makes asking for the first or the last element of the list O(1).
+  complexity  O(log N) for a list of N elements, and O(1) at its ends.
   cost        linear
   key         RO access at 1
   route       one-slot
@@ -156,9 +154,7 @@ LINSERT 5
   summary     Put an element before or after another one in a list
   since       2.2.0
   flags       write denyoom
-  complexity  O(N) where N is the number of elements to traverse before seeing the value pivot. This
-              means that inserting somewhere on the left end on the list (head) can be considered
-              O(1) and inserting somewhere on the right end (tail) is O(N).
+  complexity  O(N) for a list of N elements.
   cost        linear
   key         RW insert at 1
   route       one-slot
@@ -217,7 +213,7 @@ LMOVEM -5
   since       8.10.0
   level       extended
   flags       write denyoom
-  complexity  O(N) where N is the number of elements returned
+  complexity  O(N) for N moved elements.
   key         RW access delete at 1
   needs       end LEFT at 3 count at 6
   key         RW insert at 2
@@ -248,8 +244,7 @@ LMPOP -4
   summary     Take elements from the first of several lists that has some
   since       7.0.0
   flags       write
-  complexity  O(N+M) where N is the number of provided keys and M is the number of elements
-              returned.
+  complexity  O(K + N) for K keys and N removed elements.
   key         RW access delete at 1 count 0 first 1
   needs       end LEFT at keys+1 count at keys+3
   route       one-slot
@@ -269,8 +264,8 @@ LPOP -2
   summary     Take elements from the front of a list
   since       1.0.0
   flags       write fast
-  complexity  O(N) where N is the number of elements returned
-  history     6.2.0 Added the `count` argument.
+  complexity  O(N) for N removed elements.
+  history     6.2.0 `count` takes several at once.
   key         RW access delete at 1
   needs       first count at 2
   route       one-slot
@@ -285,9 +280,7 @@ LPOS -3
   summary     Where in a list an element stands
   since       6.0.6
   flags       readonly
-  complexity  O(N) where N is the number of elements in the list, for the average case. When
-              searching for elements near the head or the tail of the list, or when the MAXLEN
-              option is provided, the command may run in constant time.
+  complexity  O(N) for a list of N elements.
   cost        linear
   key         RO access at 1
   route       one-slot
@@ -304,9 +297,8 @@ LPUSH -3
   summary     Put elements in front of a list
   since       1.0.0
   flags       write denyoom fast
-  complexity  O(1) for each element added, so O(N) to add N elements when the command is called with
-              multiple arguments.
-  history     2.4.0 Accepts multiple `element` arguments.
+  complexity  O(N) for N given elements.
+  history     2.4.0 One call can push several elements.
   key         RW insert at 1
   needs       nothing
   route       one-slot
@@ -322,9 +314,8 @@ LPUSHX -3
   summary     Put elements in front of a list that is there already
   since       2.2.0
   flags       write denyoom fast
-  complexity  O(1) for each element added, so O(N) to add N elements when the command is called with
-              multiple arguments.
-  history     4.0.0 Accepts multiple `element` arguments.
+  complexity  O(N) for N given elements.
+  history     4.0.0 One call can push several elements.
   key         RW insert at 1
   needs       nothing
   route       one-slot
@@ -340,9 +331,7 @@ LRANGE 4
   summary     The elements of a list from one index to another
   since       1.0.0
   flags       readonly
-  complexity  O(S+N) where S is the distance of start offset from HEAD for small lists, from nearest
-              end (HEAD or TAIL) for large lists; and N is the number of elements in the specified
-              range.
+  complexity  O(log N + M) for M elements of a list of N.
   key         RO access at 1
   route       one-slot
   args
@@ -356,7 +345,7 @@ LREM 4
   summary     Remove elements of a list that equal a value
   since       1.0.0
   flags       write
-  complexity  O(N+M) where N is the length of the list and M is the number of elements removed.
+  complexity  O(N) for a list of N elements.
   cost        linear
   key         RW delete at 1
   route       one-slot
@@ -372,8 +361,7 @@ LSET 4
   summary     Replace the element of a list at an index
   since       1.0.0
   flags       write denyoom
-  complexity  O(N) where N is the length of the list. Setting either the first or the last element
-              of the list is O(1).
+  complexity  O(log N) for a list of N elements, and O(1) at its ends.
   cost        linear
   key         RW update at 1
   route       one-slot
@@ -389,7 +377,7 @@ LTRIM 4
   summary     Keep only the elements of a list from one index to another
   since       1.0.0
   flags       write
-  complexity  O(N) where N is the number of elements to be removed by the operation.
+  complexity  O(N) for N removed elements.
   key         RW delete at 1
   route       one-slot
   copies      same
@@ -404,8 +392,8 @@ RPOP -2
   summary     Take elements from the end of a list
   since       1.0.0
   flags       write fast
-  complexity  O(N) where N is the number of elements returned
-  history     6.2.0 Added the `count` argument.
+  complexity  O(N) for N removed elements.
+  history     6.2.0 `count` takes several at once.
   key         RW access delete at 1
   needs       last count at 2
   route       one-slot
@@ -421,7 +409,7 @@ RPOPLPUSH 3
   since       1.2.0
   flags       write denyoom
   complexity  O(1)
-  deprecated  6.2.0 `LMOVE` with the `RIGHT` and `LEFT` arguments
+  deprecated  6.2.0 `LMOVE` source destination RIGHT LEFT
   key         RW access delete at 1
   needs       last
   key         RW insert at 2
@@ -440,9 +428,8 @@ RPUSH -3
   summary     Put elements at the end of a list
   since       1.0.0
   flags       write denyoom fast
-  complexity  O(1) for each element added, so O(N) to add N elements when the command is called with
-              multiple arguments.
-  history     2.4.0 Accepts multiple `element` arguments.
+  complexity  O(N) for N given elements.
+  history     2.4.0 One call can push several elements.
   key         RW insert at 1
   needs       nothing
   route       one-slot
@@ -458,9 +445,8 @@ RPUSHX -3
   summary     Put elements at the end of a list that is there already
   since       2.2.0
   flags       write denyoom fast
-  complexity  O(1) for each element added, so O(N) to add N elements when the command is called with
-              multiple arguments.
-  history     4.0.0 Accepts multiple `element` arguments.
+  complexity  O(N) for N given elements.
+  history     4.0.0 One call can push several elements.
   key         RW insert at 1
   needs       nothing
   route       one-slot

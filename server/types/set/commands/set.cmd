@@ -6,9 +6,8 @@ SADD -3
   summary     Add members to a set
   since       1.0.0
   flags       write denyoom fast
-  complexity  O(1) for each element added, so O(N) to add N elements when the command is called with
-              multiple arguments.
-  history     2.4.0 Accepts multiple `member` arguments.
+  complexity  O(N) for N given members.
+  history     2.4.0 One call can name several members.
   key         RW insert at 1
   needs       members from 2
   route       one-slot
@@ -36,7 +35,7 @@ SDIFF -2
   since       1.0.0
   flags       readonly
   tips        nondeterministic_output_order
-  complexity  O(N) where N is the total number of elements in all given sets.
+  complexity  O(N) for N members in all the sets together.
   cost        linear
   key         RO access at 1 to -1
   route       one-slot
@@ -50,7 +49,7 @@ SDIFFCARD -3
   since       8.10.0
   level       extended
   flags       readonly
-  complexity  O(N) where N is the total number of elements in all given sets.
+  complexity  O(N) for N members in all the sets together.
   cost        linear
   key         RO access at 1 count 0 first 1
   route       one-slot
@@ -65,7 +64,7 @@ SDIFFSTORE -3
   summary     Store the members of the first set that no other set has
   since       1.0.0
   flags       write denyoom
-  complexity  O(N) where N is the total number of elements in all given sets.
+  complexity  O(N) for N members in all the sets together.
   cost        linear
   key         OW update at 1
   key         RO access at 2 to -1
@@ -83,8 +82,7 @@ SINTER -2
   since       1.0.0
   flags       readonly
   tips        nondeterministic_output_order
-  complexity  O(N*M) worst case where N is the cardinality of the smallest set and M is the number
-              of sets.
+  complexity  O(K*N) for K sets, of which the smallest has N members.
   cost        linear
   key         RO access at 1 to -1
   route       one-slot
@@ -97,8 +95,7 @@ SINTERCARD -3
   summary     Number of members that all sets have, up to a limit
   since       7.0.0
   flags       readonly
-  complexity  O(N*M) worst case where N is the cardinality of the smallest set and M is the number
-              of sets.
+  complexity  O(K*N) for K sets, of which the smallest has N members.
   cost        linear
   key         RO access at 1 count 0 first 1
   route       one-slot
@@ -113,8 +110,7 @@ SINTERSTORE -3
   summary     Store the members that all sets have
   since       1.0.0
   flags       write denyoom
-  complexity  O(N*M) worst case where N is the cardinality of the smallest set and M is the number
-              of sets.
+  complexity  O(K*N) for K sets, of which the smallest has N members.
   cost        linear
   key         RW update at 1
   needs       nothing
@@ -146,7 +142,7 @@ SMEMBERS 2
   since       1.0.0
   flags       readonly
   tips        nondeterministic_output_order
-  complexity  O(N) where N is the set cardinality.
+  complexity  O(N) for N members.
   key         RO access at 1
   route       one-slot
   args
@@ -158,7 +154,7 @@ SMISMEMBER -3
   summary     For each of several values, whether a set has it
   since       6.2.0
   flags       readonly fast
-  complexity  O(N) where N is the number of elements being checked for membership
+  complexity  O(N) for N given members.
   key         RO access at 1
   route       one-slot
   args
@@ -192,9 +188,8 @@ SPOP -2
   since       1.0.0
   flags       write fast
   tips        nondeterministic_output
-  complexity  Without the count argument O(1), otherwise O(N) where N is the value of the passed
-              count.
-  history     3.2.0 Added the `count` argument.
+  complexity  O(N) for N returned members.
+  history     3.2.0 `count` takes several at once.
   key         RW access delete at 1
   route       one-slot
   copies      refused
@@ -209,9 +204,8 @@ SRANDMEMBER -2
   since       1.0.0
   flags       readonly
   tips        nondeterministic_output
-  complexity  Without the count argument O(1), otherwise O(N) where N is the absolute value of the
-              passed count.
-  history     2.6.0 Added the optional `count` argument.
+  complexity  O(N) for N returned members.
+  history     2.6.0 `count` draws several members.
   key         RO access at 1
   route       one-slot
   args
@@ -224,8 +218,8 @@ SREM -3
   summary     Remove members from a set
   since       1.0.0
   flags       write fast
-  complexity  O(N) where N is the number of members to be removed.
-  history     2.4.0 Accepts multiple `member` arguments.
+  complexity  O(N) for N given members.
+  history     2.4.0 One call can name several members.
   key         RW delete at 1
   needs       members from 2
   route       one-slot
@@ -241,8 +235,7 @@ SSCAN -3
   since       2.8.0
   flags       readonly
   tips        nondeterministic_output
-  complexity  O(1) for every call. O(N) for a complete iteration, including enough command calls for
-              the cursor to return back to 0. N is the number of elements inside the collection.
+  complexity  O(COUNT) for one call, and O(N) for a complete scan of N names.
   key         RO access at 1
   route       one-slot
   args
@@ -258,7 +251,7 @@ SUNION -2
   since       1.0.0
   flags       readonly
   tips        nondeterministic_output_order
-  complexity  O(N) where N is the total number of elements in all given sets.
+  complexity  O(N) for N members in all the sets together.
   cost        linear
   key         RO access at 1 to -1
   route       one-slot
@@ -272,7 +265,7 @@ SUNIONCARD -3
   since       8.10.0
   level       extended
   flags       readonly
-  complexity  O(N) where N is the total number of elements in all given sets.
+  complexity  O(N) for N members in all the sets together.
   cost        linear
   key         RO access at 1 count 0 first 1
   route       one-slot
@@ -288,7 +281,7 @@ SUNIONSTORE -3
   summary     Store the members that any of the sets has
   since       1.0.0
   flags       write denyoom
-  complexity  O(N) where N is the total number of elements in all given sets.
+  complexity  O(N) for N members in all the sets together.
   cost        linear
   key         OW update at 1
   key         RO access at 2 to -1

@@ -6,7 +6,7 @@ XACK -4
   summary     Tell a group that entries were processed
   since       5.0.0
   flags       write fast
-  complexity  O(1) for each message ID processed.
+  complexity  O(log N) for each id, in a group with N pending entries.
   key         RW update at 1
   route       one-slot
   copies      same
@@ -45,13 +45,13 @@ XADD -5
   since       5.0.0
   flags       write denyoom fast
   tips        nondeterministic_output
-  complexity  O(1) when adding a new entry, O(N) when trimming where N being the number of entries
-              evicted.
-  history     6.2.0 Added the `NOMKSTREAM` option, `MINID` trimming strategy and the `LIMIT` option.
-  history     7.0.0 Added support for the `<ms>-*` explicit ID form.
-  history     8.2.0 Added the `KEEPREF`, `DELREF` and `ACKED` options.
+  complexity  O(1), plus O(N) for N trimmed entries.
+  history     6.2.0 `NOMKSTREAM` leaves a missing key missing, `MINID` trims by id, and `LIMIT` bounds the
+              trimming.
+  history     7.0.0 With the id `<ms>-*`, the server chooses the sequence number.
+  history     8.2.0 `KEEPREF`, `DELREF` or `ACKED` decides how trimming treats entries that groups refer to.
   key         RW update at 1
-  note        UPDATE instead of INSERT because of the optional trimming feature
+  note        MAXLEN and MINID can delete existing entries
   route       one-slot
   copies      xadd
   across      keeps_members
@@ -90,9 +90,8 @@ XAUTOCLAIM -6
   since       6.2.0
   flags       write fast
   tips        nondeterministic_output
-  complexity  O(1) if COUNT is small.
-  history     7.0.0 Added an element to the reply array, containing deleted entries the command
-              cleared from the PEL
+  complexity  O(COUNT)
+  history     7.0.0 The reply ends with the pending ids that the stream no longer has.
   key         RW delete at 1
   route       one-slot
   copies      reply
@@ -129,7 +128,7 @@ XCLAIM -6
   since       5.0.0
   flags       write fast
   tips        nondeterministic_output
-  complexity  O(log N) with N being the number of messages in the PEL of the consumer group.
+  complexity  O(log N) for each id, in a group with N pending entries.
   key         RW update at 1
   route       one-slot
   copies      reply
@@ -153,7 +152,7 @@ XDEL -3
   summary     Remove entries from a stream
   since       5.0.0
   flags       write fast
-  complexity  O(1) for each single item to delete in the stream, regardless of the stream size.
+  complexity  O(log N) for each id, in a stream of N entries.
   key         RW delete at 1
   route       one-slot
   copies      same
@@ -188,7 +187,7 @@ XGROUP -2
   summary     Make, change and remove consumer groups
   since       5.0.0
   acl         -
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 XGROUP CREATE -5
   status      built
@@ -196,7 +195,7 @@ XGROUP CREATE -5
   since       5.0.0
   flags       write denyoom
   complexity  O(1)
-  history     7.0.0 Added the `entries_read` named argument.
+  history     7.0.0 `ENTRIESREAD` sets the counter from which the group's lag is computed.
   key         RW insert at 2
   route       one-slot
   copies      same
@@ -245,7 +244,7 @@ XGROUP DESTROY 4
   summary     Remove a consumer group
   since       5.0.0
   flags       write
-  complexity  O(N) where N is the number of entries in the group's pending entries list (PEL).
+  complexity  O(N) for N pending entries.
   key         RW delete at 2
   route       one-slot
   copies      same
@@ -269,7 +268,7 @@ XGROUP SETID -5
   since       5.0.0
   flags       write
   complexity  O(1)
-  history     7.0.0 Added the optional `entries_read` argument.
+  history     7.0.0 `ENTRIESREAD` sets the counter from which the group's lag is computed.
   key         RW update at 2
   route       one-slot
   copies      same
@@ -303,7 +302,7 @@ XINFO -2
   summary     Look at streams, groups and consumers
   since       5.0.0
   acl         -
-  complexity  Depends on subcommand.
+  complexity  Each subcommand has its own cost.
 
 XINFO CONSUMERS 4
   status      built
@@ -312,7 +311,7 @@ XINFO CONSUMERS 4
   flags       readonly
   tips        nondeterministic_output
   complexity  O(1)
-  history     7.2.0 Added the `inactive` field.
+  history     7.2.0 `inactive` is the time since the consumer last got an entry.
   key         RO access at 2
   route       one-slot
   args
@@ -326,7 +325,7 @@ XINFO GROUPS 3
   since       5.0.0
   flags       readonly
   complexity  O(1)
-  history     7.0.0 Added the `entries-read` and `lag` fields
+  history     7.0.0 `entries-read` and `lag` show each group's progress.
   key         RO access at 2
   route       one-slot
   args
@@ -349,10 +348,10 @@ XINFO STREAM -3
   since       5.0.0
   flags       readonly
   complexity  O(1)
-  history     6.0.0 Added the `FULL` modifier.
-  history     7.0.0 Added the `max-deleted-entry-id`, `entries-added`, `recorded-first-entry-id`,
-              `entries-read` and `lag` fields
-  history     7.2.0 Added the `active-time` field, and changed the meaning of `seen-time`.
+  history     6.0.0 `FULL` lists entries, groups and consumers.
+  history     7.0.0 A stream shows `entries-added`, `recorded-first-entry-id` and `max-deleted-entry-id`; a
+              group shows `lag` and `entries-read`.
+  history     7.2.0 A consumer's `seen-time` is its last attempt to read, and `active-time` its last success.
   key         RO access at 2
   route       one-slot
   args
@@ -414,12 +413,8 @@ XPENDING -3
   since       5.0.0
   flags       readonly
   tips        nondeterministic_output
-  complexity  O(N) with N being the number of elements returned, so asking for a small fixed number
-              of entries per call is O(1). O(M), where M is the total number of entries scanned when
-              used with the IDLE filter. When the command returns just the summary and the list of
-              consumers is small, it runs in O(1) time; otherwise, an additional O(N) time for
-              iterating every consumer.
-  history     6.2.0 Added the `IDLE` option and exclusive range intervals.
+  complexity  O(N) for N examined entries, or for N consumers without a range.
+  history     6.2.0 `IDLE` selects by the time since delivery, and `(` before a bound leaves that id out.
   key         RO access at 1
   route       one-slot
   args
@@ -439,9 +434,8 @@ XRANGE -4
   summary     Entries of a stream from one id to another
   since       5.0.0
   flags       readonly
-  complexity  O(N) with N being the number of elements being returned. If N is constant (e.g. always
-              asking for the first 10 elements with COUNT), you can consider it O(1).
-  history     6.2.0 Added exclusive ranges.
+  complexity  O(log N + M) for M entries of a stream of N.
+  history     6.2.0 `(` before a bound leaves that id out.
   key         RO access at 1
   route       one-slot
   args
@@ -456,7 +450,8 @@ XREAD -4
   summary     Entries of streams after given ids, waiting for them if wanted
   since       5.0.0
   flags       readonly blocking
-  history     8.10.0 Added `MAXCOUNT` and `MAXSIZE`.
+  complexity  O(log N + M) for M entries of a stream of N.
+  history     8.10.0 `MAXCOUNT` and `MAXSIZE` limit the reply for all streams together.
   key         RO access after STREAMS from 1 to -1 limit 2
   route       private:block-option
   split       keyed
@@ -476,11 +471,8 @@ XREADGROUP -7
   summary     Entries of streams as one consumer of a group, waiting for them if wanted
   since       5.0.0
   flags       write blocking
-  complexity  For each stream mentioned: O(M) with M being the number of elements returned. If M is
-              constant (e.g. always asking for the first 10 elements with COUNT), you can consider
-              it O(1). On the other side when XREADGROUP blocks, XADD will pay the O(N) time in
-              order to serve the N clients blocked on the stream getting new data.
-  history     8.10.0 Added `MAXCOUNT` and `MAXSIZE`.
+  complexity  O(log N + M) for M entries of a stream of N.
+  history     8.10.0 `MAXCOUNT` and `MAXSIZE` limit the reply for all streams together.
   key         RO access after STREAMS from 4 to -1 limit 2
   route       private:block-option
   copies      reply
@@ -509,9 +501,8 @@ XREVRANGE -4
   summary     Entries of a stream from one id back to another
   since       5.0.0
   flags       readonly
-  complexity  O(N) with N being the number of elements returned. If N is constant (e.g. always
-              asking for the first 10 elements with COUNT), you can consider it O(1).
-  history     6.2.0 Added exclusive ranges.
+  complexity  O(log N + M) for M entries of a stream of N.
+  history     6.2.0 `(` before a bound leaves that id out.
   key         RO access at 1
   route       one-slot
   args
@@ -527,7 +518,7 @@ XSETID -3
   since       5.0.0
   flags       write denyoom fast
   complexity  O(1)
-  history     7.0.0 Added the `entries_added` and `max_deleted_entry_id` arguments.
+  history     7.0.0 `ENTRIESADDED` and `MAXDELETEDID` set the values from which a group's lag is computed.
   key         RW update at 1
   route       one-slot
   copies      same
@@ -545,11 +536,9 @@ XTRIM -4
   since       5.0.0
   flags       write
   tips        nondeterministic_output
-  complexity  O(N), with N being the number of evicted entries. Constant times are very small
-              however, since entries are organized in macro nodes containing multiple entries that
-              can be released with a single deallocation.
-  history     6.2.0 Added the `MINID` trimming strategy and the `LIMIT` option.
-  history     8.2.0 Added the `KEEPREF`, `DELREF` and `ACKED` options.
+  complexity  O(N) for N deleted entries.
+  history     6.2.0 `MINID` trims by id, and `LIMIT` bounds the trimming.
+  history     8.2.0 `KEEPREF`, `DELREF` or `ACKED` decides how trimming treats entries that groups refer to.
   key         RW delete at 1
   route       one-slot
   copies      reply

@@ -6,9 +6,9 @@ BITCOUNT -2
   summary     Count the ones in a string
   since       2.6.0
   flags       readonly
-  complexity  O(N)
+  complexity  O(N) for N bytes in the range.
   cost        linear
-  history     7.0.0 Added the `BYTE|BIT` option.
+  history     7.0.0 `BIT` or `BYTE` gives the unit of the range.
   key         RO access at 1
   route       one-slot
   args
@@ -27,9 +27,9 @@ BITFIELD -2
   summary     Read, set and increment integers of any width within a string
   since       3.2.0
   flags       write denyoom
-  complexity  O(1) for each subcommand specified
+  complexity  O(N) for N operations.
   key         RW access update variable_flags at 1
-  note        This command allows both access and modification of the key
+  note        GET only reads; SET and INCRBY also write
   extract     bitfield
   route       one-slot
   copies      same
@@ -60,7 +60,7 @@ BITFIELD_RO -2
   summary     Read integers of any width within a string
   since       6.0.0
   flags       readonly fast
-  complexity  O(1) for each subcommand specified
+  complexity  O(N) for N operations.
   key         RO access at 1
   route       one-slot
   args
@@ -75,9 +75,10 @@ BITOP -4
   summary     Combine strings bit by bit and store the result
   since       2.6.0
   flags       write denyoom
-  complexity  O(N)
+  complexity  O(N) for N bytes in the strings.
   cost        linear
-  history     8.2.0 Added the `DIFF`, `DIFF1`, `ANDOR` and `ONE` operations.
+  history     8.2.0 `DIFF`, `DIFF1` and `ANDOR` compare the first source with the others; `ONE` keeps bits
+              that a single source has.
   key         OW update at 2
   key         RO access at 3 to -1
   route       one-slot
@@ -102,9 +103,9 @@ BITPOS -3
   summary     Where the first one or zero of a string stands
   since       2.8.7
   flags       readonly
-  complexity  O(N)
+  complexity  O(N) for N bytes in the range.
   cost        linear
-  history     7.0.0 Added the `BYTE|BIT` option.
+  history     7.0.0 `BIT` or `BYTE` gives the unit of the range.
   key         RO access at 1
   route       one-slot
   args

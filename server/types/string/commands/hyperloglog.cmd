@@ -6,7 +6,7 @@ PFADD -2
   summary     Let a HyperLogLog see values
   since       2.8.9
   flags       write denyoom fast
-  complexity  O(1) to add every element.
+  complexity  O(N) for N elements.
   key         RW insert at 1
   route       one-slot
   copies      same
@@ -20,12 +20,9 @@ PFCOUNT -2
   summary     About how many different values HyperLogLogs have seen
   since       2.8.9
   flags       readonly may_replicate
-  complexity  O(1) with a very small average constant time when called with a single key. O(N) with
-              N being the number of keys, and much bigger constant times, when called with multiple
-              keys.
+  complexity  O(N) for N keys.
   key         RW access at 1 to -1
-  note        RW because it may change the internal representation of the key, and propagate to
-              replicas
+  note        The estimate is cached in the value, which is a write
   route       one-slot
   args
     key+ key @0
@@ -36,7 +33,7 @@ PFDEBUG 3
   summary     Look at the registers of a HyperLogLog
   since       2.8.9
   flags       write denyoom admin
-  complexity  N/A
+  complexity  O(1)
   syscmd
   key         RW access at 2
   route       one-slot
@@ -51,7 +48,7 @@ PFMERGE -2
   summary     Join HyperLogLogs into one
   since       2.8.9
   flags       write denyoom
-  complexity  O(N) to merge N HyperLogLogs, but with high constant times.
+  complexity  O(N) for N keys.
   key         RW access insert at 1
   key         RO access at 2 to -1
   route       one-slot
@@ -67,7 +64,7 @@ PFSELFTEST 1
   summary     Check the arithmetic of HyperLogLogs
   since       2.8.9
   flags       admin
-  complexity  N/A
+  complexity  O(1)
   syscmd
   route       all-shards:ok
   reply       simple "OK"

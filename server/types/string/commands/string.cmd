@@ -6,9 +6,7 @@ APPEND 3
   summary     Add bytes to the end of a string, or create it
   since       2.0.0
   flags       write denyoom fast
-  complexity  O(1). The amortized time complexity is O(1) assuming the appended value is small and
-              the already present value is of any size, since the dynamic string library used by
-              Redis will double the free space available on every reallocation.
+  complexity  O(N) for N written bytes, on average.
   key         RW insert at 1
   route       one-slot
   copies      same
@@ -49,7 +47,7 @@ DELEX -2
   summary     Remove a key, if wanted only when its value or its digest compares as given
   since       8.4.0
   flags       write fast
-  complexity  O(1) without a condition, otherwise O(N) where N is the length of the value.
+  complexity  O(1). A condition adds O(N) for a string of N bytes.
   cost        linear
   key         RW delete variable_flags at 1
   extract     delex
@@ -69,7 +67,7 @@ DELIFEQ 3
   summary     Remove a string key if it has the given value
   since       8.4.0
   flags       write fast
-  complexity  O(N) where N is the length of the value.
+  complexity  O(N) for a string of N bytes.
   cost        linear
   key         RM delete at 1
   route       one-slot
@@ -84,7 +82,7 @@ DIGEST 2
   summary     The XXH3 hash of a string, for the conditions of SET and DELEX
   since       8.4.0
   flags       readonly fast
-  complexity  O(N) where N is the length of the value.
+  complexity  O(N) for a string of N bytes.
   cost        linear
   key         RO access at 1
   route       one-slot
@@ -124,7 +122,7 @@ GETEX -2
   flags       write fast
   complexity  O(1)
   key         RW access update at 1
-  note        RW and UPDATE because it changes the TTL
+  note        Setting or clearing a deadline is a write
   route       one-slot
   copies      ex_px
   args
@@ -142,9 +140,7 @@ GETRANGE 4
   summary     The bytes of a string from one index to another
   since       2.4.0
   flags       readonly
-  complexity  O(N) where N is the length of the returned string. The complexity is ultimately
-              determined by the returned length, but because creating a substring from an existing
-              string is very cheap, it can be considered O(1) for small strings.
+  complexity  O(N) for N returned bytes.
   key         RO access at 1
   route       one-slot
   args
@@ -159,7 +155,7 @@ GETSET 3
   since       1.0.0
   flags       write denyoom fast
   complexity  O(1)
-  deprecated  6.2.0 `SET` with the `!GET` argument
+  deprecated  6.2.0 `SET` key value GET
   key         RW access update at 1
   route       one-slot
   copies      same
@@ -240,7 +236,7 @@ LCS -3
   summary     The longest common subsequence of two strings
   since       7.0.0
   flags       readonly
-  complexity  O(N*M) where N and M are the lengths of s1 and s2, respectively
+  complexity  O(N*M) for strings of N and M bytes.
   cost        quadratic
   key         RO access at 1 to 1
   route       one-slot
@@ -260,7 +256,7 @@ MGET -2
   since       1.0.0
   flags       readonly fast
   tips        request_policy:multi_shard
-  complexity  O(N) where N is the number of keys to retrieve.
+  complexity  O(N) for N keys.
   key         RO access at 1 to -1
   route       split:gather
   args
@@ -273,7 +269,7 @@ MSET -3
   since       1.0.1
   flags       write denyoom
   tips        request_policy:multi_shard response_policy:all_succeeded
-  complexity  O(N) where N is the number of keys to set.
+  complexity  O(N) for N keys.
   key         OW update at 1 to -1 step 2
   route       split:ok
   copies      same
@@ -290,7 +286,7 @@ MSETEX -4
   since       8.4.0
   flags       write denyoom
   tips        request_policy:multi_shard response_policy:all_succeeded
-  complexity  O(N) where N is the number of keys to set.
+  complexity  O(N) for N keys.
   key         OW update at 1 count 0 first 1 step 2
   route       split:min
   copies      ex_px
@@ -316,7 +312,7 @@ MSETNX -3
   summary     Set several keys, or none if one of them is there already
   since       1.0.1
   flags       write denyoom
-  complexity  O(N) where N is the number of keys to set.
+  complexity  O(N) for N keys.
   key         OW insert at 1 to -1 step 2
   route       one-slot
   copies      same
@@ -333,7 +329,7 @@ PSETEX 4
   since       2.6.0
   flags       write denyoom
   complexity  O(1)
-  deprecated  2.6.12 `SET` with the `PX` argument
+  deprecated  2.6.12 `SET` key value PX milliseconds
   key         OW update at 1
   route       one-slot
   copies      timed
@@ -349,13 +345,13 @@ SET -3
   since       1.0.0
   flags       write denyoom
   complexity  O(1)
-  history     2.6.12 Added the `EX`, `PX`, `NX` and `XX` options.
-  history     6.0.0 Added the `KEEPTTL` option.
-  history     6.2.0 Added the `GET`, `EXAT` and `PXAT` option.
-  history     7.0.0 Allowed the `NX` and `GET` options to be used together.
-  history     8.4.0 Added the `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE` options.
+  history     2.6.12 `EX` and `PX` set a time to live; `NX` and `XX` test whether the key exists.
+  history     6.0.0 `KEEPTTL` leaves the deadline unchanged.
+  history     6.2.0 `GET` returns the old value; `EXAT` and `PXAT` take a Unix time.
+  history     7.0.0 `GET` also works with `NX`.
+  history     8.4.0 `IFEQ` and `IFNE` test the old value; `IFDEQ` and `IFDNE` test its digest.
   key         RW access update variable_flags at 1
-  note        RW and ACCESS due to the optional `GET` argument
+  note        With `GET`, the old value is read too
   extract     set
   route       one-slot
   copies      ex_px
@@ -385,7 +381,7 @@ SETEX 4
   since       2.0.0
   flags       write denyoom
   complexity  O(1)
-  deprecated  2.6.12 `SET` with the `EX` argument
+  deprecated  2.6.12 `SET` key value EX seconds
   key         OW update at 1
   route       one-slot
   copies      timed
@@ -401,7 +397,7 @@ SETNX 3
   since       1.0.0
   flags       write denyoom fast
   complexity  O(1)
-  deprecated  2.6.12 `SET` with the `NX` argument
+  deprecated  2.6.12 `SET` key value NX
   key         OW insert at 1
   route       one-slot
   copies      same
@@ -415,9 +411,7 @@ SETRANGE 4
   summary     Overwrite bytes of a string from an offset on
   since       2.2.0
   flags       write denyoom
-  complexity  O(1), not counting the time taken to copy the new string in place. Usually, this
-              string is very small so the amortized complexity is O(1). Otherwise, complexity is
-              O(M) with M being the length of the value argument.
+  complexity  O(N) for N written bytes, on average.
   cost        linear
   key         RW update at 1
   route       one-slot
@@ -445,9 +439,7 @@ SUBSTR 4
   summary     The bytes of a string from one index to another, under its old name
   since       1.0.0
   flags       readonly
-  complexity  O(N) where N is the length of the returned string. The complexity is ultimately
-              determined by the returned length, but because creating a substring from an existing
-              string is very cheap, it can be considered O(1) for small strings.
+  complexity  O(N) for N returned bytes.
   deprecated  2.0.0 `GETRANGE`
   key         RO access at 1
   route       one-slot
@@ -463,7 +455,7 @@ RATELIMIT -6
   since       8.6.0
   flags       write denyoom fast
   tips        nondeterministic_output
-  complexity  O(N) where N is the number of limits, at most 16.
+  complexity  O(N) for N limits, at most 16.
   key         RW access update at 1 count 0 first 1 step 4
   route       one-slot
   copies      values

@@ -7,7 +7,7 @@ TS.ADD -4
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(M) where M is the number of compaction rules.
+  complexity  O(R) for a series with R rules.
   key         RW access update at 1
   unnamed     linked
   route       one-slot
@@ -110,7 +110,7 @@ TS.CREATERULE -6
   since       8.0.0
   level       modules
   flags       write fast
-  complexity  O(M) where M is the number of compaction rules.
+  complexity  O(R) for a series with R rules.
   key         RW access update at 1
   key         RW update at 2
   unnamed     linked
@@ -131,7 +131,7 @@ TS.DECRBY -3
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(M) where M is the number of compaction rules.
+  complexity  O(R) for a series with R rules.
   key         RW access update at 1
   unnamed     linked
   route       one-slot
@@ -166,7 +166,7 @@ TS.DEL 4
   since       8.0.0
   level       modules
   flags       write
-  complexity  O(N) where N is the number of samples in the chunks of the range.
+  complexity  O(N) for N samples in the chunks of the range.
   cost        linear
   key         RW delete at 1
   unnamed     linked
@@ -184,7 +184,7 @@ TS.DELETERULE 3
   since       8.0.0
   level       modules
   flags       write fast
-  complexity  O(M) where M is the number of compaction rules.
+  complexity  O(R) for a series with R rules.
   key         RW update at 1
   unnamed     linked
   route       one-slot
@@ -215,7 +215,7 @@ TS.INCRBY -3
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(M) where M is the number of compaction rules.
+  complexity  O(R) for a series with R rules.
   key         RW access update at 1
   unnamed     linked
   route       one-slot
@@ -250,7 +250,7 @@ TS.INFO -2
   since       8.0.0
   level       modules
   flags       readonly fast
-  complexity  O(M) where M is the number of compaction rules.
+  complexity  O(R) for a series with R rules.
   key         RO access at 1
   unnamed     linked
   route       one-slot
@@ -266,7 +266,7 @@ TS.MADD -4
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(N) where N is the number of samples.
+  complexity  O(N) for N samples.
   key         RW access update at 1 to -1 step 3
   unnamed     linked
   route       split:gather
@@ -285,7 +285,7 @@ TS.MGET -3
   since       8.0.0
   level       modules
   flags       readonly
-  complexity  O(N) where N is the number of series with the rarest of the labels.
+  complexity  O(N) for N series with the rarest of the labels.
   cost        linear
   unnamed     search
   route       all-shards:series
@@ -304,9 +304,9 @@ TS.MRANGE -4
   since       8.0.0
   level       modules
   flags       readonly
-  complexity  O(N) where N is the number of series with the rarest of the labels, plus their samples in the range.
+  complexity  O(N) for N series with the rarest of the labels, plus their samples in the range.
   cost        linear
-  history     8.10.0 Added the `EXCLUDEEMPTY` option.
+  history     8.10.0 `EXCLUDEEMPTY` omits series without samples in the range.
   unnamed     search
   route       all-shards:series
   across      refused
@@ -341,9 +341,9 @@ TS.MREVRANGE -4
   since       8.0.0
   level       modules
   flags       readonly
-  complexity  O(N) where N is the number of series with the rarest of the labels, plus their samples in the range.
+  complexity  O(N) for N series with the rarest of the labels, plus their samples in the range.
   cost        linear
-  history     8.10.0 Added the `EXCLUDEEMPTY` option.
+  history     8.10.0 `EXCLUDEEMPTY` omits series without samples in the range.
   unnamed     search
   route       all-shards:series
   across      refused
@@ -378,7 +378,7 @@ TS.NRANGE -5
   since       8.10.0
   level       extended
   flags       readonly
-  complexity  O(N) where N is the number of samples in the chunks of the range, plus the values in the reply.
+  complexity  O(N) for N samples in the chunks of the range, plus the values in the reply.
   cost        linear
   key         RO access at 1 count 0 first 1
   unnamed     linked
@@ -408,7 +408,7 @@ TS.NREVRANGE -5
   since       8.10.0
   level       extended
   flags       readonly
-  complexity  O(N) where N is the number of samples in the chunks of the range, plus the values in the reply.
+  complexity  O(N) for N samples in the chunks of the range, plus the values in the reply.
   cost        linear
   key         RO access at 1 count 0 first 1
   unnamed     linked
@@ -438,7 +438,7 @@ TS.QUERYINDEX -2
   since       8.0.0
   level       modules
   flags       readonly
-  complexity  O(N) where N is the number of series with the rarest of the labels.
+  complexity  O(N) for N series with the rarest of the labels.
   cost        linear
   unnamed     search
   route       all-shards:series
@@ -453,7 +453,7 @@ TS.QUERYLABELS -2
   since       8.10.0
   level       extended
   flags       readonly
-  complexity  O(N) where N is the number of series with the rarest of the labels, or of all series without a filter.
+  complexity  O(N) for N series with the rarest of the labels. Without a filter, all series count.
   cost        linear all_keys_without_filter
   unnamed     search
   route       all-shards:series
@@ -471,7 +471,7 @@ TS.RANGE -4
   since       8.0.0
   level       modules
   flags       readonly
-  complexity  O(N) where N is the number of samples in the chunks of the range.
+  complexity  O(N) for N samples in the chunks of the range.
   cost        linear
   key         RO access at 1
   unnamed     linked
@@ -500,7 +500,7 @@ TS.READ -3
   since       8.10.0
   level       extended
   flags       readonly
-  complexity  O(N) where N is the number of samples in the chunks of the range.
+  complexity  O(N) for N samples in the chunks of the range.
   cost        linear
   key         RO access at 1
   route       private:block-option
@@ -519,7 +519,7 @@ TS.REVRANGE -4
   since       8.0.0
   level       modules
   flags       readonly
-  complexity  O(N) where N is the number of samples in the chunks of the range.
+  complexity  O(N) for N samples in the chunks of the range.
   cost        linear
   key         RO access at 1
   unnamed     linked
@@ -548,7 +548,7 @@ TS._APPEND 6
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(N) where N is the number of samples in the chunk.
+  complexity  O(N) for N samples in the chunk.
   key         RW insert at 1
   route       one-slot
   copies      same

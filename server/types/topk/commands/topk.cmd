@@ -114,7 +114,7 @@ TOPK.LOADCHUNK 4
   level       modules
   flags       write denyoom
   acl         -
-  complexity  O(N) where N is the size of the chunk.
+  complexity  O(N) for a chunk of N bytes.
   cost        linear
   syscmd
   key         RW update at 1

@@ -133,7 +133,7 @@ VRANDMEMBER -2
   level       modules
   flags       readonly
   tips        nondeterministic_output
-  complexity  O(N) where N is the number of elements returned.
+  complexity  O(N) for a reply of N elements.
   key         RO access at 1
   route       one-slot
   args
@@ -147,7 +147,7 @@ VRANGE -4
   since       8.4.0
   level       modules
   flags       readonly
-  complexity  O(log(N)+M) where M is the number of elements returned.
+  complexity  O(log N + M) for M elements of a set of N.
   key         RO access at 1
   route       one-slot
   args
@@ -159,7 +159,7 @@ VRANGE -4
 
 VREM 3
   status      built
-  summary     Remove an element from a vector set
+  summary     Delete one element, with its vector and attributes
   since       8.0.0
   level       modules
   flags       write
@@ -222,7 +222,7 @@ VLOAD -11
   since       8.0.0
   level       modules
   flags       write denyoom
-  complexity  O(N) where N is the number of links.
+  complexity  O(N) for N links.
   syscmd
   key         RW insert at 1
   route       one-slot

@@ -6,8 +6,8 @@ GEOADD -5
   summary     Add members with their positions
   since       3.2.0
   flags       write denyoom
-  complexity  O(log(N)) for each item added, where N is the number of elements in the sorted set.
-  history     6.2.0 Added the `CH`, `NX` and `XX` options.
+  complexity  O(M log N) for M members of a set of N.
+  history     6.2.0 `NX` only adds, `XX` only updates, and `CH` also counts updates.
   key         RW update at 1
   route       one-slot
   copies      same
@@ -47,7 +47,7 @@ GEOHASH -2
   summary     The positions of members as geohash strings
   since       3.2.0
   flags       readonly
-  complexity  O(1) for each member requested.
+  complexity  O(N) for N given members.
   key         RO access at 1
   route       one-slot
   args
@@ -60,7 +60,7 @@ GEOPOS -2
   summary     The positions of members
   since       3.2.0
   flags       readonly
-  complexity  O(1) for each member requested.
+  complexity  O(N) for N given members.
   key         RO access at 1
   route       one-slot
   args
@@ -73,11 +73,11 @@ GEORADIUS -6
   summary     Members within a circle around a position, shown or stored
   since       3.2.0
   flags       write denyoom
-  complexity  O(N+log(M)) where N is the number of elements inside the bounding box of the circular
-              area delimited by center and radius and M is the number of items inside the index.
-  history     6.2.0 Added the `ANY` option for `COUNT`.
-  history     7.0.0 Added support for uppercase unit names.
-  deprecated  6.2.0 `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument
+  complexity  O(log N + M) for a set of N members, of which M lie in or near the area. Sorting adds O(M log
+              M).
+  history     6.2.0 `ANY` ends the search as soon as it has enough matches.
+  history     7.0.0 The unit's case is ignored.
+  deprecated  6.2.0 `GEOSEARCH` key FROMLONLAT ... BYRADIUS ..., or `GEOSEARCHSTORE`
   key         RO access at 1
   key         OW update after STORE from 6
   key         OW update after STOREDIST from 6
@@ -113,10 +113,10 @@ GEORADIUS_RO -6
   summary     Members within a circle around a position
   since       3.2.10
   flags       readonly
-  complexity  O(N+log(M)) where N is the number of elements inside the bounding box of the circular
-              area delimited by center and radius and M is the number of items inside the index.
-  history     6.2.0 Added the `ANY` option for `COUNT`.
-  deprecated  6.2.0 `GEOSEARCH` with the `BYRADIUS` argument
+  complexity  O(log N + M) for a set of N members, of which M lie in or near the area. Sorting adds O(M log
+              M).
+  history     6.2.0 `ANY` ends the search as soon as it has enough matches.
+  deprecated  6.2.0 `GEOSEARCH` key FROMLONLAT ... BYRADIUS ...
   key         RO access at 1
   route       one-slot
   args
@@ -145,10 +145,10 @@ GEORADIUSBYMEMBER -5
   summary     Members within a circle around another one, shown or stored
   since       3.2.0
   flags       write denyoom
-  complexity  O(N+log(M)) where N is the number of elements inside the bounding box of the circular
-              area delimited by center and radius and M is the number of items inside the index.
-  history     7.0.0 Added support for uppercase unit names.
-  deprecated  6.2.0 `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments
+  complexity  O(log N + M) for a set of N members, of which M lie in or near the area. Sorting adds O(M log
+              M).
+  history     7.0.0 The unit's case is ignored.
+  deprecated  6.2.0 `GEOSEARCH` key FROMMEMBER ... BYRADIUS ..., or `GEOSEARCHSTORE`
   key         RO access at 1
   key         OW update after STORE from 5
   key         OW update after STOREDIST from 5
@@ -183,9 +183,9 @@ GEORADIUSBYMEMBER_RO -5
   summary     Members within a circle around another one
   since       3.2.10
   flags       readonly
-  complexity  O(N+log(M)) where N is the number of elements inside the bounding box of the circular
-              area delimited by center and radius and M is the number of items inside the index.
-  deprecated  6.2.0 `GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments
+  complexity  O(log N + M) for a set of N members, of which M lie in or near the area. Sorting adds O(M log
+              M).
+  deprecated  6.2.0 `GEOSEARCH` key FROMMEMBER ... BYRADIUS ...
   key         RO access at 1
   route       one-slot
   args
@@ -213,9 +213,9 @@ GEOSEARCH -7
   summary     Members within a circle, a box or a polygon
   since       6.2.0
   flags       readonly
-  complexity  O(N+log(M)) where N is the number of elements in the grid-aligned bounding box area
-              around the shape provided as the filter and M is the number of items inside the shape
-  history     7.0.0 Added support for uppercase unit names.
+  complexity  O(log N + M) for a set of N members, of which M lie in or near the area. Sorting adds O(M log
+              M).
+  history     7.0.0 The unit's case is ignored.
   key         RO access at 1
   route       one-slot
   args
@@ -262,9 +262,9 @@ GEOSEARCHSTORE -8
   summary     Store the members within a circle, a box or a polygon
   since       6.2.0
   flags       write denyoom
-  complexity  O(N+log(M)) where N is the number of elements in the grid-aligned bounding box area
-              around the shape provided as the filter and M is the number of items inside the shape
-  history     7.0.0 Added support for uppercase unit names.
+  complexity  O(log N + M) for a set of N members, of which M lie in or near the area. Sorting adds O(M log
+              M).
+  history     7.0.0 The unit's case is ignored.
   key         OW update at 1
   key         RO access at 2
   route       one-slot

@@ -6,8 +6,7 @@ BZMPOP -5
   summary     Wait until one of several sorted sets has members, and take some
   since       7.0.0
   flags       write blocking
-  complexity  O(K) + O(M*log(N)) where K is the number of provided keys, N being the number of
-              elements in the sorted set, and M being the number of elements popped.
+  complexity  O(K + M log N) for K keys, and M members that are taken from a set of N.
   key         RW access delete at 2 count 0 first 1
   needs       end MIN at keys+1 count at keys+3
   route       private:blocking
@@ -28,8 +27,8 @@ BZPOPMAX -3
   summary     Wait until one of several sorted sets has a member, and take its highest
   since       5.0.0
   flags       write blocking fast
-  complexity  O(log(N)) with N being the number of elements in the sorted set.
-  history     6.0.0 `timeout` is interpreted as a double instead of an integer.
+  complexity  O(log N) for a set of N members.
+  history     6.0.0 The wait can last a fraction of a second.
   key         RW access delete at 1 to -2
   needs       last
   route       private:blocking
@@ -45,8 +44,8 @@ BZPOPMIN -3
   summary     Wait until one of several sorted sets has a member, and take its lowest
   since       5.0.0
   flags       write blocking fast
-  complexity  O(log(N)) with N being the number of elements in the sorted set.
-  history     6.0.0 `timeout` is interpreted as a double instead of an integer.
+  complexity  O(log N) for a set of N members.
+  history     6.0.0 The wait can last a fraction of a second.
   key         RW access delete at 1 to -2
   needs       first
   route       private:blocking
@@ -62,10 +61,10 @@ ZADD -4
   summary     Add members with scores to a sorted set, or change their scores
   since       1.2.0
   flags       write denyoom fast
-  complexity  O(log(N)) for each item added, where N is the number of elements in the sorted set.
-  history     2.4.0 Accepts multiple elements.
-  history     3.0.2 Added the `XX`, `NX`, `CH` and `INCR` options.
-  history     6.2.0 Added the `GT` and `LT` options.
+  complexity  O(M log N) for M members of a set of N.
+  history     2.4.0 One call can name several members.
+  history     3.0.2 `NX` only adds, `XX` only updates, `CH` also counts updates, and `INCR` adds to the score.
+  history     6.2.0 `GT` only raises scores, and `LT` only lowers them.
   key         RW update at 1
   route       one-slot
   copies      same
@@ -101,7 +100,7 @@ ZCOUNT 4
   summary     Number of members with a score within a range
   since       2.0.0
   flags       readonly fast
-  complexity  O(log(N)) with N being the number of elements in the sorted set.
+  complexity  O(log N) for a set of N members.
   key         RO access at 1
   route       one-slot
   args
@@ -115,8 +114,7 @@ ZDIFF -3
   summary     Members of the first sorted set that no other one has
   since       6.2.0
   flags       readonly
-  complexity  O(L + (N-K)log(N)) worst case where L is the total number of elements in all the sets,
-              N is the size of the first set, and K is the size of the result set.
+  complexity  O(N + M log M) for N members in all the sets together, and M members in the first set.
   cost        linear
   key         RO access at 1 count 0 first 1
   route       one-slot
@@ -131,8 +129,7 @@ ZDIFFSTORE -4
   summary     Store the members of the first sorted set that no other one has
   since       6.2.0
   flags       write denyoom
-  complexity  O(L + (N-K)log(N)) worst case where L is the total number of elements in all the sets,
-              N is the size of the first set, and K is the size of the result set.
+  complexity  O(N + M log M) for N members in all the sets together, and M members in the first set.
   cost        linear
   key         OW update at 1
   key         RO access at 2 count 0 first 1
@@ -150,7 +147,7 @@ ZINCRBY 4
   summary     Add to the score of a member
   since       1.2.0
   flags       write denyoom fast
-  complexity  O(log(N)) where N is the number of elements in the sorted set.
+  complexity  O(log N) for a set of N members.
   key         RW access update at 1
   route       one-slot
   copies      same
@@ -165,11 +162,9 @@ ZINTER -3
   summary     Members that all sorted sets have, their scores combined
   since       6.2.0
   flags       readonly
-  complexity  O(N*K)+O(M*log(M)) worst case with N being the smallest input sorted set, K being the
-              number of input sorted sets and M being the number of elements in the resulting sorted
-              set.
+  complexity  O(K*N + M log M) for K sets, of which the smallest has N members, and M members in the result.
   cost        linear
-  history     8.8.0 Added the `COUNT` aggregate.
+  history     8.8.0 `AGGREGATE COUNT` scores a member by the sets that contain it.
   key         RO access at 1 count 0 first 1
   route       one-slot
   args
@@ -189,8 +184,7 @@ ZINTERCARD -3
   summary     Number of members that all sorted sets have, up to a limit
   since       7.0.0
   flags       readonly
-  complexity  O(N*K) worst case with N being the smallest input sorted set, K being the number of
-              input sorted sets.
+  complexity  O(K*N) for K sets, of which the smallest has N members.
   cost        linear
   key         RO access at 1 count 0 first 1
   route       one-slot
@@ -205,11 +199,9 @@ ZINTERSTORE -4
   summary     Store the members that all sorted sets have, their scores combined
   since       2.0.0
   flags       write denyoom
-  complexity  O(N*K)+O(M*log(M)) worst case with N being the smallest input sorted set, K being the
-              number of input sorted sets and M being the number of elements in the resulting sorted
-              set.
+  complexity  O(K*N + M log M) for K sets, of which the smallest has N members, and M members in the result.
   cost        linear
-  history     8.8.0 Added the `COUNT` aggregate.
+  history     8.8.0 `AGGREGATE COUNT` scores a member by the sets that contain it.
   key         OW update at 1
   key         RO access at 2 count 0 first 1
   route       one-slot
@@ -232,7 +224,7 @@ ZLEXCOUNT 4
   summary     Number of members within a range of names
   since       2.8.9
   flags       readonly fast
-  complexity  O(log(N)) with N being the number of elements in the sorted set.
+  complexity  O(log N) for a set of N members.
   key         RO access at 1
   route       one-slot
   args
@@ -246,8 +238,7 @@ ZMPOP -4
   summary     Take the lowest or highest members of the first sorted set that has some
   since       7.0.0
   flags       write
-  complexity  O(K) + O(M*log(N)) where K is the number of provided keys, N being the number of
-              elements in the sorted set, and M being the number of elements popped.
+  complexity  O(K + M log N) for K keys, and M members that are taken from a set of N.
   key         RW access delete at 1 count 0 first 1
   needs       end MIN at keys+1 count at keys+3
   route       one-slot
@@ -267,7 +258,7 @@ ZMSCORE -3
   summary     The scores of several members
   since       6.2.0
   flags       readonly fast
-  complexity  O(N) where N is the number of members being requested.
+  complexity  O(N) for N given members.
   key         RO access at 1
   route       one-slot
   args
@@ -280,8 +271,7 @@ ZPOPMAX -2
   summary     Take the members with the highest scores
   since       5.0.0
   flags       write fast
-  complexity  O(log(N)*M) with N being the number of elements in the sorted set, and M being the
-              number of elements popped.
+  complexity  O(M log N) for M members of a set of N.
   key         RW access delete at 1
   needs       last count at 2
   route       one-slot
@@ -296,8 +286,7 @@ ZPOPMIN -2
   summary     Take the members with the lowest scores
   since       5.0.0
   flags       write fast
-  complexity  O(log(N)*M) with N being the number of elements in the sorted set, and M being the
-              number of elements popped.
+  complexity  O(M log N) for M members of a set of N.
   key         RW access delete at 1
   needs       first count at 2
   route       one-slot
@@ -313,7 +302,7 @@ ZRANDMEMBER -2
   since       6.2.0
   flags       readonly
   tips        nondeterministic_output
-  complexity  O(N) where N is the number of members returned
+  complexity  O(N) for N returned members.
   key         RO access at 1
   route       one-slot
   args
@@ -328,9 +317,9 @@ ZRANGE -4
   summary     Members of a sorted set within a range of ranks, scores or names
   since       1.2.0
   flags       readonly
-  complexity  O(log(N)+M) with N being the number of elements in the sorted set and M the number of
-              elements returned.
-  history     6.2.0 Added the `REV`, `BYSCORE`, `BYLEX` and `LIMIT` options.
+  complexity  O(log N + M) for M members of a set of N.
+  history     6.2.0 `BYSCORE` and `BYLEX` choose the kind of range, `REV` reverses it, and `LIMIT` takes a
+              part of it.
   key         RO access at 1
   route       one-slot
   args
@@ -352,10 +341,8 @@ ZRANGEBYLEX -4
   summary     Members of a sorted set within a range of names
   since       2.8.9
   flags       readonly
-  complexity  O(log(N)+M) with N being the number of elements in the sorted set and M the number of
-              elements being returned. If M is constant (e.g. always asking for the first 10
-              elements with LIMIT), you can consider it O(log(N)).
-  deprecated  6.2.0 `ZRANGE` with the `BYLEX` argument
+  complexity  O(log N + M) for M members of a set of N.
+  deprecated  6.2.0 `ZRANGE` key min max BYLEX
   key         RO access at 1
   route       one-slot
   args
@@ -372,11 +359,9 @@ ZRANGEBYSCORE -4
   summary     Members of a sorted set with a score within a range
   since       1.0.5
   flags       readonly
-  complexity  O(log(N)+M) with N being the number of elements in the sorted set and M the number of
-              elements being returned. If M is constant (e.g. always asking for the first 10
-              elements with LIMIT), you can consider it O(log(N)).
-  history     2.0.0 Added the `WITHSCORES` modifier.
-  deprecated  6.2.0 `ZRANGE` with the `BYSCORE` argument
+  complexity  O(log N + M) for M members of a set of N.
+  history     2.0.0 `WITHSCORES` also returns each score.
+  deprecated  6.2.0 `ZRANGE` key min max BYSCORE
   key         RO access at 1
   route       one-slot
   args
@@ -394,8 +379,7 @@ ZRANGESTORE -5
   summary     Store the members of a sorted set within a range
   since       6.2.0
   flags       write denyoom
-  complexity  O(log(N)+M) with N being the number of elements in the sorted set and M the number of
-              elements stored into the destination key.
+  complexity  O(log N + M) for M members of a set of N.
   cost        linear
   key         OW update at 1
   key         RO access at 2
@@ -421,8 +405,8 @@ ZRANK -3
   summary     The place of a member, counted from the lowest score
   since       2.0.0
   flags       readonly fast
-  complexity  O(log(N))
-  history     7.2.0 Added the optional `WITHSCORE` argument.
+  complexity  O(log N) for a set of N members.
+  history     7.2.0 `WITHSCORE` also returns the score.
   key         RO access at 1
   route       one-slot
   args
@@ -436,9 +420,8 @@ ZREM -3
   summary     Remove members from a sorted set
   since       1.2.0
   flags       write fast
-  complexity  O(M*log(N)) with N being the number of elements in the sorted set and M the number of
-              elements to be removed.
-  history     2.4.0 Accepts multiple elements.
+  complexity  O(M log N) for M members of a set of N.
+  history     2.4.0 One call can name several members.
   key         RW delete at 1
   route       one-slot
   copies      same
@@ -452,8 +435,7 @@ ZREMRANGEBYLEX 4
   summary     Remove the members within a range of names
   since       2.8.9
   flags       write
-  complexity  O(log(N)+M) with N being the number of elements in the sorted set and M the number of
-              elements removed by the operation.
+  complexity  O(log N + M) for M members of a set of N.
   key         RW delete at 1
   route       one-slot
   copies      same
@@ -468,8 +450,7 @@ ZREMRANGEBYRANK 4
   summary     Remove the members within a range of ranks
   since       2.0.0
   flags       write
-  complexity  O(log(N)+M) with N being the number of elements in the sorted set and M the number of
-              elements removed by the operation.
+  complexity  O(log N + M) for M members of a set of N.
   key         RW delete at 1
   route       one-slot
   copies      same
@@ -484,8 +465,7 @@ ZREMRANGEBYSCORE 4
   summary     Remove the members with a score within a range
   since       1.2.0
   flags       write
-  complexity  O(log(N)+M) with N being the number of elements in the sorted set and M the number of
-              elements removed by the operation.
+  complexity  O(log N + M) for M members of a set of N.
   key         RW delete at 1
   route       one-slot
   copies      same
@@ -500,9 +480,8 @@ ZREVRANGE -4
   summary     Members of a sorted set within a range of ranks, highest first
   since       1.2.0
   flags       readonly
-  complexity  O(log(N)+M) with N being the number of elements in the sorted set and M the number of
-              elements returned.
-  deprecated  6.2.0 `ZRANGE` with the `REV` argument
+  complexity  O(log N + M) for M members of a set of N.
+  deprecated  6.2.0 `ZRANGE` key start stop REV
   key         RO access at 1
   route       one-slot
   args
@@ -517,10 +496,8 @@ ZREVRANGEBYLEX -4
   summary     Members of a sorted set within a range of names, last first
   since       2.8.9
   flags       readonly
-  complexity  O(log(N)+M) with N being the number of elements in the sorted set and M the number of
-              elements being returned. If M is constant (e.g. always asking for the first 10
-              elements with LIMIT), you can consider it O(log(N)).
-  deprecated  6.2.0 `ZRANGE` with the `REV` and `BYLEX` arguments
+  complexity  O(log N + M) for M members of a set of N.
+  deprecated  6.2.0 `ZRANGE` key max min BYLEX REV
   key         RO access at 1
   route       one-slot
   args
@@ -537,11 +514,9 @@ ZREVRANGEBYSCORE -4
   summary     Members of a sorted set with a score within a range, highest first
   since       2.2.0
   flags       readonly
-  complexity  O(log(N)+M) with N being the number of elements in the sorted set and M the number of
-              elements being returned. If M is constant (e.g. always asking for the first 10
-              elements with LIMIT), you can consider it O(log(N)).
-  history     2.1.6 `min` and `max` can be exclusive.
-  deprecated  6.2.0 `ZRANGE` with the `REV` and `BYSCORE` arguments
+  complexity  O(log N + M) for M members of a set of N.
+  history     2.1.6 `(` before a bound leaves that score out.
+  deprecated  6.2.0 `ZRANGE` key max min BYSCORE REV
   key         RO access at 1
   route       one-slot
   args
@@ -559,8 +534,8 @@ ZREVRANK -3
   summary     The place of a member, counted from the highest score
   since       2.0.0
   flags       readonly fast
-  complexity  O(log(N))
-  history     7.2.0 Added the optional `WITHSCORE` argument.
+  complexity  O(log N) for a set of N members.
+  history     7.2.0 `WITHSCORE` also returns the score.
   key         RO access at 1
   route       one-slot
   args
@@ -575,8 +550,7 @@ ZSCAN -3
   since       2.8.0
   flags       readonly
   tips        nondeterministic_output
-  complexity  O(1) for every call. O(N) for a complete iteration, including enough command calls for
-              the cursor to return back to 0. N is the number of elements inside the collection.
+  complexity  O(COUNT) for one call, and O(N) for a complete scan of N names.
   key         RO access at 1
   route       one-slot
   args
@@ -605,10 +579,9 @@ ZUNION -3
   summary     Members that any of the sorted sets has, their scores combined
   since       6.2.0
   flags       readonly
-  complexity  O(N)+O(M*log(M)) with N being the sum of the sizes of the input sorted sets, and M
-              being the number of elements in the resulting sorted set.
+  complexity  O(N + M log M) for N members in all the sets together, and M members in the result.
   cost        linear
-  history     8.8.0 Added the `COUNT` aggregate.
+  history     8.8.0 `AGGREGATE COUNT` scores a member by the sets that contain it.
   key         RO access at 1 count 0 first 1
   route       one-slot
   args
@@ -628,10 +601,9 @@ ZUNIONSTORE -4
   summary     Store the members that any of the sorted sets has, their scores combined
   since       2.0.0
   flags       write denyoom
-  complexity  O(N)+O(M log(M)) with N being the sum of the sizes of the input sorted sets, and M
-              being the number of elements in the resulting sorted set.
+  complexity  O(N + M log M) for N members in all the sets together, and M members in the result.
   cost        linear
-  history     8.8.0 Added the `COUNT` aggregate.
+  history     8.8.0 `AGGREGATE COUNT` scores a member by the sets that contain it.
   key         OW update at 1
   key         RO access at 2 count 0 first 1
   route       one-slot
