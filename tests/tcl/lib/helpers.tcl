@@ -178,27 +178,16 @@ proc randstring {low high {type binary}} {
     return $out
 }
 
-# A value of any shape: small and large integers, negatives, texts, bytes, few-letter texts.
+# A value near a power of two, in magnitude or in length, because encodings change there. Small ones repeat often.
 proc randomValue {} {
-    switch [randomInt 6] {
-        0 { return [randomSignedInt 1000] }
-        1 { return [randomSignedInt 2000000000] }
-        2 { return [randomSignedInt 1000000000000] }
-        3 { return [randstring 0 256 alpha] }
-        4 { return [randstring 0 256 compr] }
-        5 { return [randstring 0 256 binary] }
-    }
+    set nearby [randomRange -1 2]
+    if {[randomInt 2]} { return [expr {(-1) ** [randomInt 2] * 2 ** [randomInt 65] + $nearby}] }
+    set length [expr {2 ** [randomInt 9] + $nearby}]
+    randstring $length $length [lindex {simplealpha binary} [randomInt 2]]
 }
 
-proc randomKey {} {
-    switch [randomInt 5] {
-        0 { return [randomInt 1000] }
-        1 { return [randomInt 1000000000] }
-        2 { return [randomInt 1000000000000] }
-        3 { return [randstring 1 256 alpha] }
-        4 { return [randstring 1 256 compr] }
-    }
-}
+# A name that is almost surely new, so that writing it takes more memory.
+proc randomKey {} { return key:[randstring 8 40 simplealpha] }
 
 # The nearest double, as the server would print a sum of few decimals.
 proc roundFloat {value} { format "%.10g" $value }
@@ -229,86 +218,58 @@ proc populate {count {prefix key:} {size 3} {level 0} {expires 0}} {
     $client close
 }
 
-# Many random writes over all types. options: useexpire (some keys get a short life), usetag (all keys in one slot).
+# Sends that many random writes, which fill, shrink and combine keys of five types. A key's name contains its type, so no write can
+# fail, even beside other writers. Options: usetag keeps all keys in one slot; useexpire lets some expire within two seconds.
 proc createComplexDataset {client operations {options {}}} {
-    set tag [expr {"usetag" in $options ? "{t}" : ""}]
+    set writes {
+        string {{set KEY VALUE} {append KEY VALUE} {del KEY}}
+        list   {{rpush KEY VALUE VALUE} {lpush KEY VALUE} {lpop KEY} {rpoplpush KEY KEY}}
+        hash   {{hset KEY NUMBER VALUE VALUE VALUE} {hsetnx KEY NUMBER NUMBER} {hdel KEY NUMBER}}
+        set    {{sadd KEY NUMBER NUMBER} {sadd KEY VALUE} {spop KEY} {sunionstore KEY KEY KEY}}
+        zset   {{zadd KEY NUMBER VALUE NUMBER VALUE} {zincrby KEY 0.1 NUMBER} {zpopmin KEY} {zunionstore KEY 2 KEY KEY}}
+    }
+    set prefix [expr {"usetag" in $options ? "{t}mixed" : "mixed"}]
+    set keys_per_type [expr {1 + min($operations / 25, 1000)}]
     for {set i 0} {$i < $operations} {incr i} {
-        set key [randomKey]$tag
-        set other [randomKey]$tag
-        set field [randomValue]
-        set value [randomValue]
-        set score [expr {[randomInt 5] == 0 ? [randomSignedInt 100000] : rand() * 1000 - 500}]
-        if {[randomInt 20] == 0} { set score [lindex {+inf -inf} [randomInt 2]] }
-        if {[randomInt 10] == 0} {
-            {*}$client del $key
-        } elseif {"useexpire" in $options && [randomInt 10] == 0} {
-            {*}$client expire $key [randomInt 3]
-        }
-        switch [lindex [split [{*}$client type $key]] 0] {
-            none {
-                switch [randomInt 5] {
-                    0 { {*}$client set $key $value }
-                    1 { {*}$client rpush $key $value }
-                    2 { {*}$client sadd $key $value }
-                    3 { {*}$client zadd $key $score $value }
-                    4 { {*}$client hset $key $field $value }
-                }
+        set type [lindex [dict keys $writes] [expr {$i % [dict size $writes]}]]
+        set forms [dict get $writes $type]
+        if {"useexpire" in $options} { lappend forms {pexpire KEY MILLISECONDS} }
+        {*}$client {*}[lmap word [lindex $forms [randomInt [llength $forms]]] {
+            switch -- $word {
+                KEY { string cat $prefix : $type : [randomInt $keys_per_type] }
+                VALUE { randomValue }
+                NUMBER { randomInt 10 }
+                MILLISECONDS { randomRange 1 2000 }
+                default { set word }
             }
-            string { {*}$client append $key [string range $value 0 5] }
-            list {
-                switch [randomInt 4] {
-                    0 { {*}$client lpush $key $value }
-                    1 { {*}$client rpush $key $value }
-                    2 { {*}$client rpop $key }
-                    3 { {*}$client lrem $key 0 $value }
-                }
-            }
-            set {
-                switch [randomInt 4] {
-                    0 - 1 { {*}$client sadd $key $value }
-                    2 { {*}$client srem $key $value }
-                    3 { if {[{*}$client type $other] eq "set"} { {*}$client sunionstore $key $key $other } }
-                }
-            }
-            zset {
-                switch [randomInt 4] {
-                    0 - 1 { {*}$client zadd $key $score $value }
-                    2 { {*}$client zrem $key $value }
-                    3 { if {[{*}$client type $other] eq "zset"} { {*}$client zunionstore $key 2 $key $other } }
-                }
-            }
-            hash {
-                if {[randomInt 4]} { {*}$client hset $key $field $value } else { {*}$client hdel $key $field }
-            }
-        }
+        }]
     }
 }
 
-# The whole keyspace as text, the same for the same data: sorted keys, sorted members where a type has no order.
+# All data as text that is equal for equal data. Each key has a line: database, name, type and contents. Tests of the public suite
+# expect a comma after each element of a collection, and none after a string.
 proc csvdump {client} {
-    set out ""
-    for {set db 0} {$db < 16} {incr db} {
-        if {[catch { {*}$client select $db }]} { break }
+    set readers {
+        string {list [{*}$client get $key]}
+        list   {{*}$client lrange $key 0 -1}
+        hash   {lsort -stride 2 [{*}$client hgetall $key]}
+        set    {lsort [{*}$client smembers $key]}
+        zset   {{*}$client zrange $key 0 -1 withscores}
+        stream {{*}$client xrange $key - +}
+    }
+    set selected [client_line_field [{*}$client client info] db]
+    set text ""
+    foreach {- db} [regexp -all -inline -line {^db(\d+):} [{*}$client info keyspace]] {
+        {*}$client select $db
         foreach key [lsort [{*}$client keys *]] {
             set type [{*}$client type $key]
-            append out "$db,[quoted $key],$type"
-            switch -- $type {
-                string { append out ,[quoted [{*}$client get $key]] }
-                list { foreach value [{*}$client lrange $key 0 -1] { append out ,[quoted $value] } }
-                set { foreach value [lsort [{*}$client smembers $key]] { append out ,[quoted $value] } }
-                zset { foreach value [{*}$client zrange $key 0 -1 withscores] { append out ,[quoted $value] } }
-                hash {
-                    foreach field [lsort [{*}$client hkeys $key]] {
-                        append out ,[quoted $field],[quoted [{*}$client hget $key $field]]
-                    }
-                }
-                stream { foreach entry [{*}$client xrange $key - +] { append out ,[quoted $entry] } }
-            }
-            append out \n
+            if {$type eq "none"} continue ;# it has expired meanwhile
+            set cells [list $db $key $type {*}[eval [dict get $readers $type]]]
+            append text [join [lmap cell $cells { quoted $cell }] ,] [expr {$type eq "string" ? "" : ","}] \n
         }
     }
-    if {!$::singledb} { {*}$client select $::dbnum }
-    return $out
+    {*}$client select $selected
+    return $text
 }
 
 proc quoted {bytes} {

@@ -224,6 +224,24 @@ start_server {tags {harness external:skip}} {
         port::is_free $number
     } {1}
 
+    test "csvdump sorts and quotes the data of all databases, and keeps the selected one" {
+        r flushall
+        r select 3
+        r hset h b 2 a 1
+        r select 10
+        r set s x\n
+        r select 9
+        assert {[csvdump r] eq [join {{"3","h","hash","a","1","b","2",} {"10","s","string","x\x0a"} {}} \n]}
+        r dbsize
+    } {0} {singledb:skip}
+
+    test "createComplexDataset makes keys of five types" {
+        r flushall
+        createComplexDataset r 1000 usetag
+        assert_equal [r dbsize] [llength [r keys {{t}*}]]
+        lsort -unique [lmap key [r keys *] { r type $key }]
+    } {hash list set string zset}
+
     test "The stream of a replica can be read" {
         set stream [attach_to_replication_stream]
         r set a 1
