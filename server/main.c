@@ -103,10 +103,8 @@ static int run(struct server *s, const struct server_setup *setup, bool configur
     if (configured)
         log_notice(&s->log, "Configuration loaded");
     else
-        log_warning(
-            &s->log,
-            "Warning: no config file specified, using the default config. In order to specify a config file "
-            "use torc-server /path/to/redis.conf");
+        log_warning(&s->log, "Warning: no config file specified. Options that are not on the command line "
+                             "have their defaults.");
     conf_log_no_effect(s->conf);
     server_restart_init(s);
     stack_log_on_alarm(&s->log);

@@ -379,8 +379,8 @@ static bool evaluate(struct evaluation *e, const struct search_expr_node *node, 
                                  READ_BYTES_MAX >> 20);
         return result->kind != SEARCH_VALUE_MISSING ||
                search_refuse(e->error,
-                             "Could not find the value for a parameter name, consider using EXISTS if "
-                             "applicable for %.*s",
+                             "Could not find the value for a parameter name: a row lacks the property. Use "
+                             "exists() to test for %.*s",
                              SEARCH_QUOTED(e->expr->properties[node->property]));
     case OP_CALL: return evaluate_call(e, node, result);
     case OP_NOT: return evaluate(e, &node->operands[0], &left) && give(result, !search_value_is_true(left));

@@ -100,10 +100,10 @@ static bool parse_collected_fields(struct search_args *args, struct search_step 
         return search_refuse(args->error, "COLLECT exceeds the limit of %d fields", COLLECT_FIELDS_MAX);
     for (; search_args_left(&list); list.next++) {
         if (!has_at_sign(*list.next) && list.next->ptr[0] != '$')
-            return search_refuse(args->error,
-                                 "SEARCH_PARSE_ARGS Missing prefix: name requires '@' prefix, JSON path "
-                                 "require '$' prefix, got: %.*s in FIELDS",
-                                 SEARCH_QUOTED(*list.next));
+            return search_refuse(
+                args->error,
+                "SEARCH_PARSE_ARGS Missing prefix: %.*s in FIELDS is neither an @property nor a $path",
+                SEARCH_QUOTED(*list.next));
         add_field(args, step, without_at_sign(*list.next));
     }
     return true;
@@ -229,7 +229,8 @@ bool search_step_parse_limit(struct search_args *args, struct search_step *step)
         !num_parse_uint64(words[1].ptr, words[1].len, &step->limit))
         return search_refuse(args->error, "LIMIT needs two numeric arguments");
     if (step->offset && !step->limit)
-        return search_refuse(args->error, "The `offset` of the LIMIT must be 0 when `num` is 0");
+        return search_refuse(args->error,
+                             "LIMIT cannot skip rows if it returns none. To count rows, use LIMIT 0 0");
     if (step->offset > SEARCH_UNLIMITED) step->offset = SEARCH_UNLIMITED;
     if (step->limit > SEARCH_UNLIMITED) step->limit = SEARCH_UNLIMITED;
     step->has_limit = true;

@@ -786,9 +786,8 @@ static bool looks_like_http(struct slice name) {
 bool dispatch(struct client *c, const struct resp_command *command, struct slice text) {
     struct way way = {c, NULL, command->argv, (int)command->argc, text, {PLACE_NONE, false}};
     if (unlikely(looks_like_http(way.argv[0]))) {
-        log_warning(c->thread->log,
-                    "Possible SECURITY ATTACK detected. It looks like somebody is sending POST or "
-                    "Host: commands to the proxy. Connection aborted.");
+        log_warning(c->thread->log, "Possible SECURITY ATTACK detected. An HTTP request reached the Redis "
+                                    "port, so its connection was closed.");
         client_close(c, false);
         return true;
     }

@@ -26,9 +26,8 @@ static bool is_protected(const struct command_spec *spec) {
 }
 
 #define PROTECTED_ERROR(command, option)                                                                     \
-    "ERR " command " command not allowed. If the " option " option is set to \"local\", you can run it "     \
-    "from a local connection, otherwise you need to set this option in the configuration file, and then "    \
-    "restart the server."
+    "ERR " command " command not allowed. To allow it, start the server with " option                        \
+    " set to local (for clients on its machine) or yes (for all)."
 
 static struct exec_verdict check_protected(void *owner, struct call *call) {
     const struct exec_conf *conf = ((const struct exec *)owner)->conf;

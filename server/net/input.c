@@ -227,12 +227,10 @@ static void refuse_http(struct client *c) {
     /* Not each time: whoever can connect could fill the disk. */
     if (c->net->http_logged_ms && now_ms - c->net->http_logged_ms < HTTP_LOG_MS) return;
     c->net->http_logged_ms = now_ms;
-    log_warning(
-        c->net->log,
-        "Possible SECURITY ATTACK detected. It looks like somebody is sending POST or Host: commands to "
-        "Torc. This is likely due to an attacker attempting to use Cross Protocol Scripting to "
-        "compromise your instance. Connection from %s aborted.",
-        client_addr(c, true, addr));
+    log_warning(c->net->log,
+                "Possible SECURITY ATTACK detected. An HTTP request from %s reached the Redis port, so its "
+                "connection was closed. A web page or service may have been tricked into sending it.",
+                client_addr(c, true, addr));
 }
 
 /* --- large arguments --- */

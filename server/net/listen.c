@@ -18,20 +18,10 @@
 
 static const char too_many[] = "-ERR max number of clients reached\r\n";
 static const char is_protected[] =
-    "-DENIED Redis is running in protected mode because protected mode is enabled and no password is set for "
-    "the default user. In this mode connections are only accepted from the loopback interface. If you want "
-    "to "
-    "connect from external computers to Redis you may adopt one of the following solutions: 1) Just disable "
-    "protected mode sending the command 'CONFIG SET protected-mode no' from the loopback interface by "
-    "connecting to Redis from the same host the server is running, however MAKE SURE Redis is not publicly "
-    "accessible from internet if you do so. Use CONFIG REWRITE to make this change permanent. 2) "
-    "Alternatively you can just disable the protected mode by editing the Redis configuration file, and "
-    "setting the protected mode option to 'no', and then restarting the server. 3) If you started the server "
-    "manually just for testing, restart it with the '--protected-mode no' option. 4) Set up an "
-    "authentication "
-    "password for the default user. NOTE: You only need to do one of the above things in order for the "
-    "server "
-    "to start accepting connections from the outside.\r\n";
+    "-DENIED Redis is running in protected mode: the default user has no password, so this server accepts "
+    "only local clients. Set a password with the option requirepass. If you trust every machine that can "
+    "reach this port, you can set protected-mode to no instead. A local client can change either option with "
+    "CONFIG SET.\r\n";
 
 /* Who speaks TLS would not understand the text before both have agreed. */
 static void refuse(struct net *net, const struct listener *l, int socket, const char *text, size_t len) {

@@ -29,11 +29,9 @@ bool net_raise_descriptor_limit(struct net *net) {
     struct rlimit limit;
     rlim_t want = (rlim_t)net->conf.maxclients + reserved(net, 0);
     if (getrlimit(RLIMIT_NOFILE, &limit) < 0) {
-        log_warning(
-            net->log,
-            "Unable to obtain the current NOFILE limit (%s), assuming 1024 and setting the max clients "
-            "configuration accordingly.",
-            strerror(errno));
+        log_warning(net->log,
+                    "Cannot read the limit of open files (%s). maxclients is fitted to a limit of 1024.",
+                    strerror(errno));
         net->conf.maxclients = 1024 - NET_FDS_RESERVED;
         return true;
     }
@@ -48,8 +46,7 @@ bool net_raise_descriptor_limit(struct net *net) {
     }
     if (now <= reserved(net, 0)) {
         log_warning(net->log,
-                    "Your current 'ulimit -n' of %llu is not enough for the server to start. Please increase "
-                    "your open file limit to at least %llu. Exiting.",
+                    "Cannot start: the process may open %llu files, but needs %llu. Raise 'ulimit -n'.",
                     (unsigned long long)now, (unsigned long long)want);
         return false;
     }
@@ -58,11 +55,10 @@ bool net_raise_descriptor_limit(struct net *net) {
     log_warning(net->log, "Server can't set maximum open files to %llu because of OS error: %s.",
                 (unsigned long long)want, strerror(error));
     net->conf.maxclients = (int64_t)(now - reserved(net, 0));
-    log_warning(
-        net->log,
-        "Current maximum open files is %llu. maxclients has been reduced to %lld to compensate for low "
-        "ulimit. If you need higher maxclients increase 'ulimit -n'.",
-        (unsigned long long)now, (long long)net->conf.maxclients);
+    log_warning(net->log,
+                "The process may open only %llu files, so maxclients has been reduced to %lld. 'ulimit -n' "
+                "sets that limit.",
+                (unsigned long long)now, (long long)net->conf.maxclients);
     return true;
 }
 

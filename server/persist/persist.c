@@ -512,13 +512,9 @@ static struct exec_verdict check_failing(void *owner, struct call *call) {
         damage_has_all_keys(call->keyspace,
                             &(struct command_words){call->spec, call->argv, call->argc, call->db->number}))
         return EXEC_PASS;
-    return exec_refusal(
-        "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. "
-        "Commands that may modify the data set are disabled, because this instance is configured to "
-        "report "
-        "errors during writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please "
-        "check "
-        "the logs for details about the RDB error.");
+    return exec_refusal("MISCONF Redis is configured to save RDB snapshots, but it's currently unable to "
+                        "persist to disk. Writes are refused until a snapshot succeeds, or "
+                        "stop-writes-on-bgsave-error is set to no. The log names the cause.");
 }
 
 /* --- beginning and end --- */

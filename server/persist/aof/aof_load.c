@@ -353,13 +353,11 @@ static enum aof_load_state refuse(struct aof_load *l) {
                  "Look with torc-check %s/%s, or start with aof-load-damaged yes to lose what cannot be read",
                  name, l->reader.error, (long long)l->reader.at, folder, manifest);
     else if (aof_reader_is_torn(&l->reader))
-        snprintf(
-            text, sizeof(text),
-            "Unexpected end of file reading the append only file %s (%s at offset %lld). You can: 1) Make a "
-            "backup of your AOF file, then use torc-check --fix %s/%s. 2) Alternatively set "
-            "aof-load-truncated "
-            "to yes and restart the server.",
-            name, l->reader.error, (long long)l->reader.at, folder, manifest);
+        snprintf(text, sizeof(text),
+                 "Unexpected end of file reading the append only file %s (%s at offset %lld). torc-check "
+                 "--fix %s/%s cuts off the incomplete end, and so does a start with aof-load-truncated yes. "
+                 "Copy the file first.",
+                 name, l->reader.error, (long long)l->reader.at, folder, manifest);
     else
         snprintf(
             text, sizeof(text),

@@ -355,8 +355,8 @@ void uplink_cron(struct uplink *u) {
     if (u->state == UPLINK_UP)
         uplink_drop(u, "MASTER timeout: no data nor PING received...");
     else if (u->state == UPLINK_LOADING)
-        uplink_drop(u, "Timeout receiving bulk data from MASTER... If the problem persists try to set the "
-                       "'repl-timeout' parameter in redis.conf to a larger value.");
+        uplink_drop(u, "Timeout receiving bulk data from MASTER: the full sync was silent for longer than "
+                       "repl-timeout.");
     else
         uplink_drop(u, "Timeout connecting to the MASTER...");
 }

@@ -1,5 +1,5 @@
-/* The Lua debugger (see debugger.h). Its output has the same texts as Redis's, because redis-cli colours them
- * and users know them.
+/* The Lua debugger (see debugger.h). Its output has the same tags and marks as Redis's, because redis-cli
+ * colours lines by them.
  *
  *      line hook ─► stop here? ─► print the position ─► run the client's commands ─► … ─► step or continue */
 #include "server/script/run/debugger.h"
@@ -384,36 +384,27 @@ static void run_redis(struct debugger *d, const struct slice *argv, int argc) {
 
 static void help(struct debugger *d) {
     static const char *const lines[] = {
-        "Redis Lua debugger help:",
-        "[h]elp               Show this help.",
-        "[s]tep               Run current line and stop again.",
-        "[n]ext               Alias for step.",
-        "[c]ontinue           Run till next breakpoint.",
-        "[l]ist               List source code around current line.",
-        "[l]ist [line]        List source code around [line].",
-        "                     line = 0 means: current position.",
-        "[l]ist [line] [ctx]  In this form [ctx] specifies how many lines",
-        "                     to show before/after [line].",
-        "[w]hole              List all source code. Alias for 'list 1 1000000'.",
-        "[p]rint              Show all the local variables.",
-        "[p]rint <var>        Show the value of the specified variable.",
-        "                     Can also show global vars KEYS and ARGV.",
-        "[b]reak              Show all breakpoints.",
-        "[b]reak <line>       Add a breakpoint to the specified line.",
-        "[b]reak -<line>      Remove breakpoint from the specified line.",
-        "[b]reak 0            Remove all breakpoints.",
-        "[t]race              Show a backtrace.",
-        "[e]val <code>        Execute some Lua code (in a different callframe).",
-        "[r]edis <cmd>        Execute a Redis command.",
-        "[m]axlen [len]       Trim logged Redis replies and Lua var dumps to len.",
-        "                     Specifying zero as <len> means unlimited.",
-        "[a]bort              Stop the execution of the script. In sync",
-        "                     mode dataset changes will be retained.",
+        "The script is paused. A command's first letter is enough.",
         "",
-        "Debugger functions you can call from Lua scripts:",
-        "redis.debug()        Produce logs in the debugger console.",
-        "redis.breakpoint()   Stop execution like if there was a breakpoint in the",
-        "                     next line of code.",
+        "Run",
+        "  step, next            advance by one line",
+        "  continue              advance to a breakpoint, or to the end",
+        "  abort                 end the script with an error; its writes remain",
+        "Inspect",
+        "  list [LINE [N]]       LINE (0: here) and N lines on each side",
+        "  whole                 the entire script",
+        "  trace                 the calls that led here",
+        "  print [NAME]          every local, or one local, KEYS or ARGV",
+        "  maxlen [BYTES]        where output lines are cut (0: nowhere)",
+        "Breakpoints",
+        "  break                 where they are",
+        "  break LINE ...        LINE sets one, -LINE clears it, 0 clears all",
+        "Try out",
+        "  eval CODE             run Lua, without the script's locals",
+        "  redis COMMAND ...     run a command on the real data",
+        "In the script",
+        "  redis.breakpoint()    pause at the following line",
+        "  redis.debug(...)      print the arguments here",
     };
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++)
         output(d, "%s", lines[i]);

@@ -144,11 +144,10 @@ static int64_t busy_threshold_us(const struct runner *r) {
 
 static void mark_slow(struct runner *r) {
     r->slow = true;
-    log_warning(
-        r->parts.log,
-        "Slow script detected: still in execution after %lld milliseconds. You can try killing the script "
-        "using the %s command. Script name is: %s.",
-        (long long)us_since(r->began) / 1000, r->eval ? "SCRIPT KILL" : "FUNCTION KILL", r->name);
+    log_warning(r->parts.log,
+                "Slow script detected: it has run for %lld ms, and other clients now get BUSY. %s stops it "
+                "unless it has written data. Script name is: %s.",
+                (long long)us_since(r->began) / 1000, r->eval ? "SCRIPT KILL" : "FUNCTION KILL", r->name);
 }
 
 static int64_t us_until_slow(const struct runner *r) {
@@ -236,13 +235,11 @@ void runner_kill(struct runner *r, struct call *call, bool eval) {
         resp_error(call->reply, "NOTBUSY No scripts in execution right now.");
     else if (script_is_replayed(r))
         resp_error(call->reply,
-                   "UNKILLABLE The busy script was sent by a master instance in the context of replication "
-                   "and cannot be killed.");
+                   "UNKILLABLE The script comes from the primary, so this replica must run it to its end.");
     else if (r->wrote && !r->looks_ahead) /* a run that looks ahead is undone anyway */
         resp_error(call->reply,
-                   "UNKILLABLE Sorry the script already executed write commands against the dataset. You can "
-                   "either wait the script termination or kill the server in a hard way using the SHUTDOWN "
-                   "NOSAVE command.");
+                   "UNKILLABLE The script has written data, and stopping it would leave its work half done. "
+                   "It runs until it returns, or until SHUTDOWN NOSAVE stops the server.");
     else if (eval != r->eval)
         resp_error(call->reply, runner_busy_error(r));
     else {

@@ -212,7 +212,7 @@ static bool may_be_empty(const struct search_parser *p, const struct search_fiel
 struct search_node *syntax_term(struct search_parser *p, const struct search_field *tags, struct slice text) {
     if (!text.len && !may_be_empty(p, tags))
         search_refuse(p->query->error,
-                      "Use `INDEXEMPTY` in field creation in order to index and query for empty strings");
+                      "Use `INDEXEMPTY` in field creation: this field does not index empty values");
     struct search_node *node = text_node(p, SEARCH_NODE_TERM, tags, syntax_unescape(p, text));
     if (tags && tags->separator && node->text.len > SEARCH_TAG_BYTES_MAX)
         node->text.len = SEARCH_TAG_BYTES_MAX;

@@ -69,8 +69,7 @@ static bool parse_options(const struct call *call, struct options *o, struct buf
                 return search_refuse(error, "DISTANCE arg is given but no DISTANCE comes after");
             if (!num_parse_int64(words[1].ptr, words[1].len, &o->distance) || o->distance < 1 ||
                 o->distance > FUZZY_DISTANCE_MAX)
-                return search_refuse(error,
-                                     "bad distance given, distance must be a natural number between 1 to 4");
+                return search_refuse(error, "bad distance: DISTANCE must be 1, 2, 3 or 4");
         } else if (slice_is(words[0], "TERMS")) {
             if (i + 2 >= call->argc)
                 return search_refuse(error, "TERM arg is given but no TERM params comes after");

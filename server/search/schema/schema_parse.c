@@ -173,8 +173,8 @@ static bool parse_vector(struct parser *p, struct search_field *f) {
     if (!take_integer(p, "vector similarity number of parameters", 0, INT32_MAX, &count)) return false;
     if (count % 2)
         return FAIL(p,
-                    "Bad number of arguments for vector similarity index: got %u but expected even number as "
-                    "algorithm parameters (should be submitted as named arguments)",
+                    "Bad number of arguments for vector similarity index: each attribute is a name and a "
+                    "value, so the count cannot be %u",
                     count);
     f->m = 16;
     f->ef_construction = 200;

@@ -180,11 +180,11 @@ static bool parse_buckets(struct call *call, int first, struct ts_range *range) 
     if (!ts_parse_aggregation(call, at, range)) return false;
     int empty = ts_find_word(call, first, "empty"), shift = ts_find_word(call, first, "buckettimestamp");
     if (empty && empty != at + 3 && empty != at + 5)
-        return ts_fail(call, "EMPTY flag should be the 3rd or 5th flag after AGGREGATION flag");
+        return ts_fail(call, "EMPTY must follow the bucket's duration, or BUCKETTIMESTAMP's value");
     range->with_empty = empty;
     if (shift == 0) return true;
     if (shift != at + 3 && shift != at + 4)
-        return ts_fail(call, "BUCKETTIMESTAMP flag should be the 3rd or 4th flag after AGGREGATION flag");
+        return ts_fail(call, "BUCKETTIMESTAMP must follow the bucket's duration, or EMPTY");
     if (shift + 1 == call->argc) return call_fail_arity(call);
     struct slice word = call->argv[shift + 1];
     if (is_either(word, "end", "+"))

@@ -96,8 +96,7 @@ static void cmd_ts_read(struct call *call) {
     else if (is_over || has_enough(s, &r))
         reply_samples(call, s, &r);
     else if (call->flags & (CALL_IN_EXEC | CALL_REPLAYED))
-        resp_error(call->reply, "TSDB: blocking TS.READ (with BLOCK) is not allowed inside MULTI, EVAL, or a "
-                                "deny-blocking context");
+        resp_error(call->reply, "TSDB: BLOCK is not allowed here: transactions and scripts cannot wait");
     else
         wait_for_samples(call, &r);
 }

@@ -297,8 +297,7 @@ static struct entry *find_match(struct query *q, const struct database *db, stru
         return NULL;
     if (may_read(q->task.session, q->db, q->command, key)) return e;
     if (!ts_lists_names(&q->range.shape))
-        q->error = "NOPERM TSDB: current user doesn't have read permission to one or more keys that "
-                   "match the specified filter";
+        q->error = "NOPERM TSDB: the filter selects a series that this user may not read";
     return NULL;
 }
 

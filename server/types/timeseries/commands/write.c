@@ -332,8 +332,8 @@ static bool may_delete_from(struct call *call, struct ts_key key, int64_t time) 
     for (size_t i = 0; i < key.series->rule_count && !(call->flags & CALL_REPLAYED); i++)
         if (ts_bucket_of(key.series->rules[i].grid, time).first < series_oldest_time(key.series) &&
             rules_is_live(call->db, key.name, &key.series->rules[i]))
-            return ts_fail(call, "When a series has compactions, deleting samples or compaction buckets "
-                                 "beyond the series retention period is not possible");
+            return ts_fail(call, "the range begins in a bucket that is older than the retention, so a rule "
+                                 "could not compute it again");
     return true;
 }
 
