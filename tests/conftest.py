@@ -31,11 +31,12 @@ def pytest_addoption(parser):
     parser.addoption("--shards", type=int, default=3, help="behind the proxy, in tests that expect it to behave as one Redis")
 
 
-def pytest_configure():
+def pytest_configure(config):
     def interrupt(*_):
         process.kill_all()
         raise KeyboardInterrupt("SIGTERM")
 
+    config.option.seed = SEED
     signal.signal(signal.SIGTERM, interrupt)
     gc.set_threshold(50_000)  # long replies create many lists, and each collection walks the tests' large models
 

@@ -88,10 +88,10 @@ NO_PLANTS = "TORC_TEST_SKIP=*planted*"  # planted bugs test the checkers, so the
 FIXTURE_NEEDS = {"peer|redis7|redis8|redis8_with|valkey|redisvl_python": PEERS, "npm_packages": NPM, "released": RELEASED}
 # Steps of pytest_files(), by the beginning of their names.
 BUSY_FILES = ("matrix", "laws", "applications", "compression", "differential", "memory", "proxy-messages", "scaling-grow", "view-browser",
-              "manual-website", "monitoring-alerts", "disk-paths", "disk-large_requests", "disk-working_memory")
+              "manual-website", "monitoring-alerts", "disk-paths", "disk-large_requests", "disk-working_memory", "beside")
 # These measure or use the programs as they are shipped, as do tests with the last release. All others use the debug build.
 RELEASE_FILES = ("applications", "compression", "containers", "differential", "interop", "manual", "memory", "scaling-grow",
-                 "scaling-make_cluster", "search-libraries", "security", "sketches", "view-browser")
+                 "scaling-make_cluster", "search-libraries", "security", "sketches", "view-browser", "beside")
 LONG_FILES = ("matrix", "deployment", "sites", "migration", "manual-upgrade")
 
 

@@ -1,0 +1,1 @@
+"""The test beside Redis. See README.md."""

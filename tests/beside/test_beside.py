@@ -1,0 +1,56 @@
+"""With default settings, Torc is never worse than one Redis. See README.md."""
+import itertools
+import random
+
+import pytest
+
+from beside.conditions import CONDITIONS
+from beside.judge import CASES, Case, ControlFailed, violations
+from beside.known import KNOWN
+from beside.targets import TARGETS
+from beside.works import WORKS
+from lib import ROUNDS
+
+TRIES = 30  # for a known violation to show itself, since some depend on timing
+
+
+def share(seed):
+    """Each round has every condition once, and every work and target at least once."""
+    rng = random.Random(seed)
+    cases = set()
+    for _ in range(ROUNDS):
+        columns = [itertools.cycle(rng.sample(list(table), len(table))) for table in (WORKS, CONDITIONS, TARGETS)]
+        cases.update(itertools.islice(map(Case, *columns), len(CONDITIONS)))
+    return cases
+
+
+def pytest_generate_tests(metafunc):
+    if "case" in metafunc.fixturenames:
+        quick = share(metafunc.config.option.seed)
+        metafunc.parametrize("case", [pytest.param(case, id=str(case), marks=[pytest.mark.quick] * (case in quick)) for case in CASES])
+
+
+@pytest.fixture(scope="module")
+def seed(pytestconfig):
+    with pytestconfig.pluginmanager.getplugin("capturemanager").global_and_fixture_disabled():
+        print("\nTORC_TEST_SEED=" + pytestconfig.option.seed)
+    return pytestconfig.option.seed
+
+
+def test_case(sandbox, redis_server, case, seed):
+    try:
+        found = violations(sandbox, redis_server, case, seed)
+    except ControlFailed as failure:
+        pytest.skip(str(failure))
+    known = {entry.judgement for entry in KNOWN if entry.matches(case)}
+    new = [f"violation: {case}: {judgement}: {evidence}" for judgement, evidence in found if judgement not in known]
+    if new:
+        pytest.fail("\n".join(new), pytrace=False)
+
+
+def test_known_violations_still_occur(sandbox, redis_server, seed):
+    def occurs(entry):
+        cases = itertools.cycle(filter(entry.matches, CASES))
+        return any(entry.judgement in dict(violations(sandbox, redis_server, case, f"{seed}/{i}")) for i, case in zip(range(TRIES), cases))
+
+    assert not [entry for entry in KNOWN if not occurs(entry)], "these no longer occur, so remove them from known.txt"

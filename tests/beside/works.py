@@ -1,0 +1,239 @@
+"""The table of work: small applications with several clients. A work knows nothing of the condition or the target.
+
+It keeps about `run.data_bytes` of data, and sends its main requests with `batch`. It checks only what the history does not show."""
+from collections.abc import Callable
+from functools import partial
+
+from .clients import Action, Client, Item, Run, together
+from .history import UNKNOWN
+from .model import ADD_CROWD, UNLOCK, leaders
+
+HOUR_MS = 3_600_000
+ATTEMPTS = 12  # of a loop that retries
+PLAYERS = ("ada", "bob", "eve")
+
+
+def stampede(run: Run, key: str, compute: Item, read: Item) -> None:
+    """Each visitor computes the key if it is missing. The first visitor is just ahead of the others."""
+    def follow(visitor: Client) -> None:
+        if not visitor("EXISTS", key):
+            run.repeats.append("computing a missing key")
+            visitor.pipeline(compute)
+        visitor.pipeline(read)
+
+    first, *others = (run.client("visitor") for _ in range(7))
+    for _ in range(3):
+        first("DEL", key)
+        first.batch(compute, read, meanwhile=lambda: together(*(partial(follow, visitor) for visitor in others)))
+
+
+def sessions(run: Run) -> None:
+    """Web servers read, replace and end sessions, while a job renews and exports all of them."""
+    keys = [f"session:{i}" for i in range(200)]
+    job, servers = run.client("job"), [run.client("web") for _ in range(3)]
+
+    def login(key: str) -> tuple:
+        return ("SET", key, run.value(run.data_bytes // len(keys)), "PX", HOUR_MS)
+
+    def visit() -> list[Item]:
+        key = run.rng.choice(keys[:4])
+        return [("GET", key), run.rng.choice([login(key), ("PEXPIRE", key, HOUR_MS), ("DEL", key)]), ("HINCRBY", "visits", key, 1)]
+
+    job.pipeline(*map(login, keys))
+    renew, export = [("PEXPIRE", key, HOUR_MS) for key in keys], [("GET", key) for key in keys]
+    for task in (renew, export, renew):
+        together(partial(job.batch, *task, ("INCR", "jobs")), *(partial(server.batch, *visit()) for server in servers))
+
+
+def cache(run: Run) -> None:
+    """Results are cached under the text of their query. A deployment clears them with KEYS and DEL, beside readers and writers."""
+    keys = [b"cache:" + run.value(3500) for _ in range(run.data_bytes // 4096)]
+    admin, users = run.client("admin"), [run.client("user") for _ in range(2)]
+    admin.pipeline([("SET", key, run.value()) for key in keys])
+
+    def traffic() -> Action:
+        return partial(together, *(partial(user.pipeline, ("GET", run.rng.choice(keys)), ("DEL", run.rng.choice(keys)),
+                                           ("SET", b"cache:" + run.value(), run.value())) for user in users))
+
+    found, _ = admin.batch(("KEYS", "cache:*"), ("INCR", "deployments"), meanwhile=traffic())
+    admin.batch(("DEL", *(keys if found is UNKNOWN else found)), meanwhile=traffic())
+    stampede(run, "cache:home", ("SET", "cache:home", run.value(run.data_bytes // 64)), ("GET", "cache:home"))
+
+
+def create_boards(client: Client, boards: list[str]) -> None:
+    client("EVAL", ADD_CROWD, 1, boards[0])
+    client.pipeline(*(("COPY", boards[0], board, "REPLACE") for board in boards[1:]))
+
+
+def leaderboards(run: Run) -> None:
+    """Daily boards are united while players score: on demand, for a report under WATCH, and with a bonus that is about to end."""
+    days = ["monday", "tuesday"]
+    reporter, player, admin = run.client("reporter"), run.client("player"), run.client("admin")
+    union = ("ZUNIONSTORE", "week", len(days), *days)
+
+    def score() -> None:
+        player.pipeline(("INCR", "games"), ("ZINCRBY", run.rng.choice(days), run.rng.randint(1, 99), run.rng.choice(PLAYERS)))
+
+    def report() -> bool:
+        _, games = reporter.pipeline(("WATCH", "games"), ("GET", "games"))
+        return reporter.batch([union, ("SET", "reported", games)], meanwhile=score) != [None]
+
+    def add_bonus() -> bool:
+        *_, existed, _, points = reporter.pipeline(("DEL", "bonus"), ("ZINCRBY", "bonus", 5, "guest"), ("PEXPIRE", "bonus", 3),
+                                                   ("EXISTS", "bonus"), ("ZUNIONSTORE", "week", len(days) + 1, "bonus", *days),
+                                                   ("ZSCORE", "week", "guest"))
+        return bool(points or not existed)
+
+    def begin_season() -> None:
+        admin.batch(("FLUSHDB",))
+        score()
+
+    create_boards(admin, days)
+    admin.batch(("SET", "replay", run.value(run.data_bytes // 32)), ("GET", "replay"), meanwhile=score)
+    stampede(run, "week", [union, ("INCR", "unions")], leaders("week"))
+    for name, attempt in (("a transaction under WATCH", report), ("a union with an expiring source", add_bonus)):
+        for _ in range(ATTEMPTS):
+            if attempt():
+                break
+            run.repeats.append(name)
+    reporter.pipeline(union, meanwhile=begin_season)
+
+
+def queues(run: Run) -> None:
+    """A backlog grows, dashboards list it, and a worker takes it whole while a producer goes on. Then workers block for single jobs."""
+    producer, workers = run.client("producer"), [run.client("worker") for _ in range(3)]
+
+    def produce(count: int) -> None:
+        producer.pipeline(*(("RPUSH", "jobs", *(run.value(4000) for _ in range(min(250, count - i)))) for i in range(0, count, 250)))
+
+    count = run.data_bytes // 4000
+    take: list[tuple] = [("LRANGE", "jobs", 0, count - 1), ("LTRIM", "jobs", count, -1)]
+
+    def look() -> None:
+        together(*(partial(run.client("dashboard").batch, ("LRANGE", "jobs", 0, count * 2 // 5), ("INCR", "views")) for _ in range(3)))
+
+    def drain(*items: Item) -> None:
+        workers[0].batch(*items, meanwhile=partial(produce, 2))
+
+    pages = [("LRANGE", "jobs", count * i // 8, count * (i + 1) // 8 - 1) for i in range(8)]
+    phases: list[Action] = [look, partial(drain, take), partial(drain, *take), partial(drain, *pages, take[-1])]
+    for phase in run.rng.sample(phases, len(phases)):
+        produce(count - producer("LLEN", "jobs"))
+        phase()
+    producer("DEL", "jobs")
+    together(*(partial(worker, "BLMOVE", "jobs", "active", "LEFT", "RIGHT", 0) for worker in workers),
+             partial(producer.batch, *(("RPUSH", "jobs", run.value()) for _ in workers)))
+
+
+def locks(run: Run) -> None:
+    """Clients compete for a lock. The winner replaces a document, and unlocks in the same pipeline."""
+    def compete(client: Client, token: bytes, document: bytes) -> None:
+        for _ in range(3):
+            if client("SET", "lock", token, "NX", "PX", HOUR_MS):
+                client.batch(("GET", "document"), ("SET", "document", document), ("INCR", "edits"), ("EVAL", UNLOCK, 1, "lock", token))
+                return
+            client.pipeline(("EVAL", UNLOCK, 1, "lock", token), ("GET", "edits"))
+
+    clients = [run.client("editor") for _ in range(4)]
+    for _ in range(6):
+        together(*(partial(compete, client, run.value(), run.value(run.data_bytes // 32)) for client in clients))
+
+
+def messages(run: Run) -> None:
+    """Two subscribers get all messages in one order, which keeps each publisher's. The second reads only at the end."""
+    subscribers = [run.client("subscriber") for _ in range(2)]
+    sent = [[run.value(run.data_bytes // 100) for _ in range(12)] for _ in range(3)]
+    received: list[list[bytes]] = []
+
+    def publish(texts: list[bytes]) -> None:
+        client = run.client("publisher")
+        for plain, logged in zip(texts[::2], texts[1::2]):
+            client.batch(("PUBLISH", "news", plain), [("INCR", "published"), ("PUBLISH", "news", logged)])
+
+    def publish_all() -> None:
+        together(*(partial(publish, texts) for texts in sent))
+        run.client("publisher")("PUBLISH", "news", "end")
+
+    def listen(client: Client) -> None:
+        def next_text() -> bytes:
+            with client.waiting(client.name + ": a message"):
+                return client.connection.read()[2]
+        received.append(list(iter(next_text, b"end")))
+
+    for subscriber in subscribers:
+        subscriber("SUBSCRIBE", "news")
+    together(publish_all, partial(listen, subscribers[0]))
+    listen(subscribers[1])
+    if any(sorted(texts) != sorted(sum(sent, [])) for texts in received):
+        run.violate("error", f"the subscribers got {list(map(len, received))} of {sum(map(len, sent))} messages, or other ones")
+    elif received[0] != received[1] or any([text for text in received[0] if text in texts] != texts for texts in sent):
+        run.violate("order", "messages changed places")
+
+
+def tracking(run: Run) -> None:
+    """Client-side caching, by key and by prefix. Once the writers rest, each local copy is right or has been invalidated."""
+    keys = [b"item:%d" % i for i in range(6)]
+    writers = [run.client("writer") for _ in range(2)]
+    copies: dict[Client, dict[bytes, bytes | None]] = {run.client("reader"): {} for _ in range(2)}
+
+    def invalidate(reader: Client) -> None:
+        while reader.connection.pushes:
+            for key in reader.connection.pushes.popleft()[1] or keys:
+                copies[reader].pop(key, None)
+
+    def read(reader: Client) -> None:
+        for key in keys:
+            if key not in copies[reader]:
+                copies[reader][key] = reader("GET", key)
+                invalidate(reader)
+
+    def changes() -> list[Item]:
+        replaced, deleted = run.rng.sample(keys, 2)
+        return [("SET", replaced, run.value(run.data_bytes // 32)), [("GET", deleted), ("DEL", deleted)]]
+
+    for client, mode in zip(copies, ((), ("BCAST", "PREFIX", "item:"))):
+        client.pipeline(("HELLO", 3), ("CLIENT", "TRACKING", "ON", *mode))
+    for _ in range(5):
+        together(*(partial(writer.batch, *changes()) for writer in writers), *(partial(read, client) for client in copies))
+        truth = dict(zip(keys, writers[0]("MGET", *keys)))
+        for client, local in copies.items():
+            client("PING")
+            invalidate(client)
+            if stale := [key for key, value in local.items() if value != truth[key]]:
+                run.violate("error", f"{client.name} got no invalidation of {stale}")
+
+
+def drawn(run: Run) -> None:
+    """In each round a long command runs, and three clients send drawn commands and transactions for a few keys."""
+    rng, boards = run.rng, ["board:0", "board:1", "board:2"]
+    first, second, *others = (run.client("client") for _ in range(4))
+
+    def key(kind: str) -> str:
+        return f"{kind}:{rng.randrange(3 if kind == 'board' else 2)}"
+
+    def command() -> tuple:
+        value = run.value(rng.choice([12, run.data_bytes // 32]))
+        return rng.choice([
+            ("SET", key("string"), value), ("SET", key("string"), value, "NX"), ("MGET", key("string"), key("counter")),
+            ("INCR", key("counter")), ("DEL", key("string"), key("list"), "board:2"), ("EXISTS", key("board")), ("KEYS", "*"),
+            ("RPUSH", key("list"), value), ("LPOP", key("list")), ("LMOVE", key("list"), key("list"), "LEFT", "RIGHT"),
+            ("LRANGE", key("list"), 0, -1), ("HINCRBY", key("hash"), rng.choice(PLAYERS), 1), ("HGET", key("hash"), rng.choice(PLAYERS)),
+            *[("ZINCRBY", key("board"), rng.randint(1, 99), rng.choice(PLAYERS)), leaders(key("board"))] * 3, ("ZCARD", key("board"))])
+
+    def items() -> list[Item]:
+        return rng.choice([[command(), command(), command()], [command(), [command(), command()]],
+                           [("WATCH", key(rng.choice(["board", "counter"]))), [command(), command()]]])
+
+    def in_turn(before: list[Item], after: list[Item]) -> None:
+        second.batch(*before)
+        second.pipeline(*after)
+
+    create_boards(first, boards[:2])
+    for last in [[]] * 5 + [[("FLUSHDB",)]]:
+        long = rng.choice([("ZUNIONSTORE", key("board"), 2, *boards[:2]), ("COPY", rng.choice(boards[:2]), boards[2], "REPLACE")])
+        actions = [partial(in_turn, items() + last, items()), *(partial(client.pipeline, *items()) for client in others)]
+        first.pipeline(rng.choice([long, [long, command()]]), command(), meanwhile=partial(together, *actions))
+
+
+WORKS: dict[str, Callable[[Run], None]] = {
+    work.__name__: work for work in (sessions, cache, leaderboards, queues, locks, messages, tracking, drawn)}
