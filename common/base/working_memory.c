@@ -64,21 +64,12 @@ size_t working_wanted_room(struct working_memory *memory) {
     return oldest->wanted_room;
 }
 
-static void replace_bytes(struct working_memory *memory, size_t before, size_t after) {
-    must(before <= memory->bytes);
-    memory->bytes += after - before;
-    if (memory->bytes > memory->peak_bytes) memory->peak_bytes = memory->bytes;
-}
-
 void working_hold(struct working_memory *memory, struct working_share *share, size_t bytes) {
-    replace_bytes(memory, share->bytes, bytes);
+    must(share->bytes <= memory->bytes);
+    memory->bytes += bytes - share->bytes;
+    if (memory->bytes > memory->peak_bytes) memory->peak_bytes = memory->bytes;
     if (share->runs) memory->running_bytes += bytes - share->bytes;
     share->bytes = bytes;
-}
-
-void working_drain(struct working_memory *memory, size_t before, size_t after) {
-    replace_bytes(memory, before, after);
-    memory->draining_bytes += after - before;
 }
 
 void working_park(struct working_memory *memory, struct working_share *share) {

@@ -1,4 +1,4 @@
-/* One budget for the memory that requests need besides the data: queries, cursors and long replies.
+/* One budget for the memory that queries and cursors need besides the data.
  *
  * A request asks before each step that allocates (working_admit), and reports what it holds afterwards
  * (working_hold). The oldest running request may use all the room. The others wait once they hold a quarter
@@ -55,8 +55,6 @@ enum working_verdict working_judge(const struct working_memory *memory, const st
 bool working_is_awaited(const struct working_memory *memory);
 /* The room that the oldest request has had to wait for, plus a quarter of that; 0: it has had enough. */
 size_t working_wanted_room(struct working_memory *memory);
-/* Records that some unsent replies, which need no share, have changed their size. */
-void working_drain(struct working_memory *memory, size_t before, size_t after);
 /* The bytes that no share holds. For a step that is bounded by a number, and for work within one command. */
 size_t working_free_bytes(const struct working_memory *memory);
 /* Records all that the share has allocated. Call it before other requests run. */

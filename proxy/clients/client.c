@@ -50,7 +50,12 @@ static void answered(struct request *r) {
         return;
     }
     if (c->flags & CLIENT_MID_REPLY && c->first == r) reply_passed(c);
+    bool is_refused = unlikely(r->reply.len) && request_has_error(r, ERROR_REPLYOOM);
     client_advance(c);
+    if (likely(!is_refused)) return;
+    /* The server has run nothing behind that read, and none of it may be sent again. */
+    client_flush(c);
+    client_close(c, false);
 }
 
 static bool needs_replied_hook(const struct client *c) {
@@ -339,12 +344,11 @@ static void end_blocking(struct client *c) {
 
 /* While it is held or full, nothing is received; what was on its way is kept. One that may block can send
  * ahead a little, since its end is only noticed while receiving. Once it is known to block, only check_query
- * limits it. One that reads only after its whole pipeline may send much, or each side would wait for the
+ * limits it. The same holds for one that reads only after its whole pipeline, or each side would wait for the
  * other. */
 static bool may_send_ahead(const struct client *c) {
     size_t ahead = c->tail_len - c->tail_pos;
-    if (client_has_blocked(c)) return true;
-    if (c->flags & CLIENT_SENDS_AHEAD) return ahead <= c->thread->conf->query_limit / 4;
+    if (client_has_blocked(c) || c->flags & CLIENT_SENDS_AHEAD) return true;
     return (c->own || c->flags & (CLIENT_PAUSED | CLIENT_WAITS)) && ahead <= AHEAD_MAX;
 }
 

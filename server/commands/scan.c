@@ -15,6 +15,7 @@
 #include "common/slots/slot_set.h"
 #include "server/keyspace/feed.h"
 #include "server/keyspace/request/keys.h"
+#include "server/keyspace/request/replies.h"
 #include "server/keyspace/request/task.h"
 #include "server/keyspace/request/wait.h"
 #include "server/value/value.h"
@@ -105,7 +106,7 @@ static void cmd_scan(struct call *call) {
 
 struct keys_task {
     struct task task;
-    bool may_await_room;       /* if it does not fit at once, it begins again as a task */
+    size_t noted_bytes;        /* of `found`, among the unsent replies */
     struct feed_listener feed; /* has an owner only if KEYS runs in slices */
     struct map changed;        /* keys ahead of the cursor, to &existed or &skipped */
     struct keytable *tables;   /* as the walk began, so SWAPDB does not matter; NULL: it must begin again */
@@ -243,25 +244,10 @@ static void keys_walk(struct keys_task *k) {
 static void keys_free(struct keys_task *k, struct keyspace *ks) {
     if (k->feed.owner) feed_remove(ks, &k->feed);
     keys_end_walk(k);
-    working_release(&ks->working, &k->task.memory);
+    replies_resize(ks, k->noted_bytes, 0);
     mem_free(k->batch.entries);
     mem_free((char *)k->pattern.ptr);
     mem_free(k);
-}
-
-static void keys_restart(struct task *task, struct keyspace *ks) {
-    struct keys_task *k = LIST_OWNER(task, struct keys_task, task);
-    keys_abandon_walk(k);
-    resp_truncate(&k->found, (struct resp_mark){0});
-    resp_pool_step(k->found.pool, UINT32_MAX);
-    working_hold(&ks->working, &task->memory, 0);
-}
-
-static enum working_verdict keys_admit(struct task *task, struct keyspace *ks) {
-    if (task->memory.bytes) task_make_room(ks, task, 0);
-    enum working_verdict verdict =
-        working_judge(&ks->working, &task->memory, task->memory.wanted_bytes, true);
-    return task_admit(ks, task, verdict == WORKING_WAIT ? task->memory.wanted_bytes : 0);
 }
 
 static bool keys_step(struct task *task, struct keyspace *ks) {
@@ -273,27 +259,19 @@ static bool keys_step(struct task *task, struct keyspace *ks) {
         keys_begin_walk(k, task->session->db);
         at_once = database_count(task->session->db) <= KEYS_AT_ONCE_MAX;
     }
-    enum working_verdict verdict = WORKING_GO;
     while (k->pinned || keys_pin_next(k)) {
-        verdict = keys_admit(task, ks);
-        if (verdict == WORKING_REFUSE) break;
-        if (verdict == WORKING_WAIT) return false;
         keys_walk(k);
-        working_hold(&ks->working, &task->memory, resp_writer_memory(&k->found));
-        if (!at_once) return false;
+        if (at_once) continue;
+        replies_resize(ks, k->noted_bytes, resp_writer_memory(&k->found));
+        k->noted_bytes = resp_writer_memory(&k->found);
+        if (replies_may_grow(ks, k->noted_bytes, 0)) return false;
+        struct session *session = task->session;
+        keys_free(k, ks);
+        session_refuse_reply(ks, session);
+        return true;
     }
-    if (verdict == WORKING_REFUSE && k->may_await_room) {
-        ks->working.refusals--;
-        keys_restart(task, ks);
-        return false;
-    }
-    struct resp_writer *reply = &task->session->reply;
-    if (verdict == WORKING_REFUSE) {
-        resp_error(reply, WORKING_MEMORY_ERROR);
-    } else {
-        resp_array(reply, k->count);
-        resp_writer_splice(reply, &k->found);
-    }
+    resp_array(&task->session->reply, k->count);
+    resp_writer_splice(&task->session->reply, &k->found);
     keys_free(k, ks);
     return true;
 }
@@ -309,19 +287,14 @@ static void cmd_keys(struct call *call) {
         return;
     }
     struct keys_task *k = mem_zalloc(sizeof(*k));
-    k->task = (struct task){
-        .session = call->session, .step = keys_step, .cancel = keys_cancel, .restart = keys_restart};
+    k->task = (struct task){.session = call->session, .step = keys_step, .cancel = keys_cancel};
     k->all = slice_eq(pattern, SLICE("*"));
     k->pattern = (struct slice){mem_strndup(pattern.ptr, pattern.len), pattern.len};
     keys_begin_walk(k, call->db);
 
     bool to_the_end = (call->flags & CALL_IN_EXEC) || (call->session->flags & SESSION_INTERNAL);
-    const struct working_memory *memory = &call->keyspace->working;
-    bool may_have_to_wait = memory->bytes > working_free_bytes(memory);
-    bool at_once = to_the_end || (database_count(call->db) <= KEYS_AT_ONCE_MAX && !may_have_to_wait);
-    k->may_await_room = memory->growth_bytes && !to_the_end;
+    bool at_once = to_the_end || database_count(call->db) <= KEYS_AT_ONCE_MAX;
     if (at_once && keys_step(&k->task, call->keyspace)) return;
-    k->may_await_room = false;
     k->feed = (struct feed_listener){.owner = k,
                                      .before = keys_before,
                                      .after = keys_after,

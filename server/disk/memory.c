@@ -57,7 +57,7 @@ static size_t wanted_room(const struct disk_owner *o) {
 }
 
 /* Tells queries whether values can leave for their working memory, and keeps the room that they wait for
- * until their replies are read. It is reserved in steps, because writers wait for each. */
+ * until they end. It is reserved in steps, because writers wait for each. */
 void disk_reserve_working_memory(struct disk_owner *o) {
     struct keyspace *ks = o->parts.keyspace;
     int64_t used = evict_lasting_bytes(ks);
@@ -108,7 +108,7 @@ static size_t measure_clients(struct disk_owner *o) {
     int64_t bytes = ks->account->used + (int64_t)disk_saved_bytes(ks);
     if (llabs(bytes - o->measured_at_bytes) > disk_margin_of(ks->disk_limit) / 2) {
         o->measured_at_bytes = bytes;
-        o->measured_client_bytes = o->parts.client_memory(o->parts.net, &o->measured_reply_bytes);
+        o->measured_client_bytes = o->parts.client_memory(o->parts.net);
     }
     return MIN(o->measured_client_bytes, MAX((size_t)ks->disk_limit, CLIENT_BYTES_MIN)) +
            string_orphan_bytes();
@@ -147,7 +147,5 @@ void disk_exempt_requests(struct disk_owner *o, enum spill_result result) {
     /* With a full disk the policy applies, but not for strings that only replies still keep. */
     if (result == SPILL_FULL || result == SPILL_NO_INDEX)
         o->client_bytes = MAX(o->client_bytes, string_orphan_bytes());
-    o->disk->replies_fill_memory =
-        o->client_bytes && o->measured_reply_bytes + string_orphan_bytes() > disk_excess_bytes_max(ks) / 2;
     disk_count_memory(o);
 }

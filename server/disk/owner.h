@@ -25,7 +25,7 @@ struct disk_parts {
     const bool *loading;
     bool (*is_incomplete)(void *server); /* during a load or a full sync */
     void *server;
-    size_t (*client_memory)(void *net, size_t *reply_bytes);
+    size_t (*client_memory)(void *net);
     void *net;
     bool *comes_into_use; /* see `in_use` of struct module */
     bool measured;
@@ -49,7 +49,7 @@ struct disk_owner {
     bool is_stuck;           /* memory is nearly full, and no value can leave */
     uint64_t measured_locks;
     size_t locked_bytes, client_bytes; /* exempt while no value can leave; see memory.c */
-    size_t measured_client_bytes, measured_reply_bytes;
+    size_t measured_client_bytes;
     int64_t measured_at_bytes; /* of used memory and cold values together; 0: measure again */
     size_t working_bytes;      /* kept free for working memory, beyond its assured room */
     struct disk_watch watch;

@@ -138,7 +138,6 @@ void exec_refuse_waiting(struct exec *x, const char *(*why)(void *owner, const s
 void exec_run_due(struct exec *x) {
     pause_end_if_over(x);
     hold_end_if_over(x);
-    if (unlikely(wait_first(&x->replies.held) || exec_has_held(x, HOOK_LONG_REPLIES))) long_replies_resume(x);
     if (waiting_ready(x->keyspace)) {
         exec_look_at_switches(x);
         x->cycles = clock_cycles();
@@ -165,9 +164,8 @@ void exec_clock_was_set(struct exec *x, int64_t by_ms) {
 
 int64_t exec_next_due_ms(const struct exec *x) {
     int64_t next_ms = wait_next_due_ms(x->keyspace);
-    /* The end of a send frees memory, but may not wake the loop. */
-    if (unlikely(wait_first(&x->replies.held) || exec_awaits_working_memory(x)) &&
-        next_ms > x->keyspace->now_ms)
+    /* Nothing wakes the loop when a waiting query gets room. */
+    if (unlikely(working_is_awaited(&x->keyspace->working)) && next_ms > x->keyspace->now_ms)
         next_ms = x->keyspace->now_ms + 1;
     return x->pause.active && x->pause.until_ms < next_ms ? x->pause.until_ms : next_ms;
 }

@@ -123,13 +123,6 @@ static void forget_session(void *exec, struct session *s) {
     if (r) destroy_request(r);
 }
 
-/* A client that sends a whole pipeline before it reads must not wait for its own replies. */
-static bool is_large(const struct call *request, size_t bytes) {
-    bool awaits_replies =
-        request->keyspace->disk->replies_fill_memory && !(request->session->flags & SESSION_READS_LATE);
-    return bytes > (awaits_replies ? WORKING_SMALL_BYTES : LARGE_CLAIM_BYTES);
-}
-
 static bool has_small_claim(const struct cold_requests *all) {
     for (int stage = READING; stage <= RUN; stage++)
         LIST_EACH(struct cold_request, r, &all->by_stage[stage], link) {
@@ -220,10 +213,9 @@ static struct exec_verdict hold_for_values(struct cold_requests *all, struct cal
     }
     if (is_waiting(r)) return EXEC_HOLD;
     bool has_turn = r != NULL;
-    if (!has_turn && long_replies_hold_fetch(all->exec, request)) return EXEC_TAKE;
     if (r == NULL) r = create_request(all, request->session);
     r->wanted_bytes = 0;
-    if (is_large(request, bytes)) large_claim_begin(request->keyspace->disk, &r->claim);
+    if (bytes > LARGE_CLAIM_BYTES) large_claim_begin(request->keyspace->disk, &r->claim);
     if (has_turn || r->claim.large ||
         (list_empty(&all->by_stage[QUEUED]) && budget_allows_more(all, bytes))) {
         pass_over(request, FETCH_CLAIM, &r->claim);
@@ -320,25 +312,6 @@ void cold_values_read_ahead(struct exec *x, const struct exec_request *request,
         fetch_command(&(struct fetch_pass){x->keyspace, .mode = FETCH_CLAIM, .claim = &r->claim}, &words);
 }
 
-bool cold_values_make_room_for_reply(struct exec *x, struct call *request, size_t bytes) {
-    struct keyspace *ks = x->keyspace;
-    if (ks->disk_room != DISK_MAKES_ROOM) return false;
-    struct cold_request *r = request_of(x->cold, request->session);
-    /* Writes may have taken the room that was made before. Each attempt asks for more, so they end. */
-    size_t before = r && r->claim.large ? r->claim.large->reply_bytes : 0;
-    if (before > bytes) bytes = before;
-    bool values_can_leave = ks->working.growth_bytes != 0;
-    if (bytes > disk_request_bytes_max(ks) || (before && !values_can_leave)) return false;
-    if (r == NULL) r = create_request(x->cold, request->session);
-    r->claim.ready = make_ready;
-    large_claim_begin(ks->disk, &r->claim);
-    r->claim.large->reply_bytes = bytes + cold_values_budget(ks); /* other requests go on meanwhile */
-    pass_over(request, FETCH_CLAIM, &r->claim);
-    set_stage(r, READING);
-    hold_session(x, HOOK_COLD_VALUES, request);
-    return true;
-}
-
 /* --- scripts --- */
 
 bool cold_values_want_trial(const struct exec *x, const struct call *request) {
@@ -372,11 +345,11 @@ static struct fetch_pass pass_over_awaited(struct exec *x, enum fetch_mode mode,
 
 /* Its earlier values stay claimed, so each run gets further. If the budget is spent, one script still goes
  * on, and the others give theirs back and queue. */
-static void await_values(struct exec *x, const struct call *request, struct cold_request *r) {
+static void await_values(struct exec *x, struct cold_request *r) {
     struct cold_requests *all = x->cold;
     size_t bytes = pass_over_awaited(x, FETCH_LOOK, NULL).bytes;
     bool is_too_large = r->claim.is_refused || r->claim.bytes + bytes > disk_request_bytes_max(x->keyspace);
-    if (!is_too_large && is_large(request, r->claim.bytes + bytes))
+    if (!is_too_large && r->claim.bytes + bytes > LARGE_CLAIM_BYTES)
         large_claim_begin(x->keyspace->disk, &r->claim);
     bool fits = is_too_large || r->claim.large || budget_allows_more(all, bytes);
     if (!fits && all->favoured == NULL) all->favoured = r;
@@ -420,7 +393,7 @@ void cold_values_repeat(struct exec *x, struct call *request) {
     if (x->cold->index.until_ms)
         await_index(r);
     else
-        await_values(x, request, r);
+        await_values(x, r);
 }
 
 /* Stops the trial if the command needs documents that are on disk. Returns its error once it has waited for

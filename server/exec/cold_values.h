@@ -44,8 +44,6 @@ void cold_values_pass_over(struct fetch_pass *pass, const struct session *s, str
 void cold_values_read_ahead(struct exec *x, const struct exec_request *r, const struct command_spec *spec);
 /* Whether values have been read for the session's next request, and cannot be kept much longer. */
 bool cold_values_are_overdue(const struct exec *x, const struct session *s);
-/* For a read whose reply does not fit. True: it is held, and comes again once other values have left. */
-bool cold_values_make_room_for_reply(struct exec *x, struct call *request, size_t bytes);
 bool cold_values_may_repeat(const struct exec *x, const struct call *request);
 /* Whether it should run on trial even if it cannot be repeated, to be undone at a damaged value. */
 bool cold_values_want_trial(const struct exec *x, const struct call *request);

@@ -15,6 +15,7 @@
 #include "server/exec/halt.h"
 #include "server/exec/linked_keys.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/request/replies.h"
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/watch.h"
@@ -242,9 +243,8 @@ static inline __attribute__((always_inline)) void run(struct exec *x, struct cal
 
     uint64_t now = clock_cycles(), took = now - x->cycles;
     x->cycles = now;
-    if (unlikely(call->reply->chunk_bytes > SHORT_REPLIES_BYTES || call->reply->discards) &&
-        !long_replies_settle(x, call, output_before))
-        return;
+    if (unlikely(call->reply->chunk_bytes > SHORT_REPLIES_BYTES || call->reply->discards))
+        long_replies_settle(x, call, output_before);
     if (unlikely(call->flags & (CALL_BLOCKED | CALL_AGAIN))) { /* counted once, when it is answered */
         took = call->session->wait->blocked->cycles += took;
         if (call->flags & CALL_BLOCKED) {
@@ -472,7 +472,9 @@ static __attribute__((noinline)) void began_to_wait(struct exec_request *r, stru
 
 void exec_run_request(struct exec *x, struct exec_request *r, const struct prepared *p) {
     struct session *s = r->session;
-    if (s->flags & SESSION_MAY_HALT && unlikely(resp_writer_bytes(&s->reply) > SHARED_UNCHECKED_BYTES) &&
+    if (unlikely(s->reply.chunk_bytes > SHARED_UNCHECKED_BYTES) &&
+        resp_writer_bytes(&s->reply) >
+            (s->flags & SESSION_MAY_HALT ? SHARED_UNCHECKED_BYTES : SHORT_REPLIES_BYTES) &&
         s->ops && s->ops->check_output_limit)
         s->ops->check_output_limit(s); /* which may hold it */
     if (unlikely(s->flags & (SESSION_BLOCKED | SESSION_HELD))) {

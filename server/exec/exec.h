@@ -195,12 +195,8 @@ bool exec_will_hold(const struct exec *x, const struct call *call);
 
 /* --- long replies --- */
 
-/* From now on, the replies of reads that take their chunks from this pool stay within the working memory. */
+/* From now on, the replies of reads that take their chunks from this pool cannot outgrow the machine. */
 void exec_limit_replies(struct exec *x, struct resp_pool *pool);
-/* Whether the session's request waits until its client has read earlier replies. */
-bool exec_awaits_reader(const struct exec *x, const struct session *s);
-/* Whether any request waits for the memory of other clients' replies. */
-bool exec_awaits_working_memory(const struct exec *x);
 
 /* --- statistics --- */
 struct exec_stats {

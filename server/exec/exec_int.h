@@ -80,17 +80,6 @@ void trials_deinit(struct trials *t);
 /* Call before a counter grows. It is set back if the running request is repeated. */
 void trials_save_count(struct exec *x, uint64_t *count);
 
-/* long_replies.c's. */
-struct long_replies {
-    struct wait_queue held;
-    size_t denied_bytes;      /* the reply that has overflowed needs at least this much */
-    size_t denied_room;       /* the budget's room at that moment */
-    size_t before_exec_bytes; /* of the earlier replies of the session whose EXEC runs */
-    uint64_t resumed_id;      /* the session whose turn it is; 0: none */
-    int64_t resumed_ms;
-    bool is_hopeless; /* its read is refused if it still does not fit */
-};
-
 struct exec {
     struct keyspace *keyspace;
     const struct exec_conf *conf;      /* borrowed */
@@ -125,7 +114,7 @@ struct exec {
     uint32_t sample_in;                  /* commands until the next one that is sampled */
     struct hooks hooks;
     struct trials trials;
-    struct long_replies replies;
+    uint64_t exec_flags;                /* of the commands that the running EXEC has begun */
     struct cold_requests *cold;         /* owned; NULL until the server has a disk */
     const struct cold_indexes *indexes; /* borrowed; may be NULL */
     struct slices *slices;              /* owned; NULL: every command runs at once */
@@ -230,13 +219,8 @@ void hold_release(struct exec *x, enum hook_rank rank);
 void hold_end_if_over(struct exec *x);
 
 /* --- long_replies.c --- */
-#define SHORT_REPLIES_BYTES ((size_t)64 << 10) /* a session may always have this much unsent */
-/* After a handler whose writer is long or has overflowed. False: the request has not run, and comes again. */
-bool long_replies_settle(struct exec *x, struct call *call, size_t output_before);
-/* Before a request fetches values from disk. True: it comes again when its client has read earlier replies.
- */
-bool long_replies_hold_fetch(struct exec *x, struct call *call);
-void long_replies_resume(struct exec *x);
+/* After a handler whose writer is long or has overflowed. */
+void long_replies_settle(struct exec *x, struct call *call, size_t output_before);
 
 /* --- rename.c --- */
 /* Takes a line of rename-command; owner is the exec_conf. */

@@ -203,10 +203,9 @@ bool hold_is_brief(const struct exec *x, const struct session *s) {
     static const enum hook_rank brief[] = {HOOK_REPLICA_LEVELS, HOOK_SLICED_KEYS, HOOK_COLD_VALUES};
     for (size_t i = 0; s->wait && i < sizeof(brief) / sizeof(*brief); i++)
         if (s->wait->queue == &x->hooks.by_rank[brief[i]].held) return true;
-    /* With a disk, any burst of writes or reads meets these two. */
+    /* With a disk, any burst of writes meets this one. */
     return s->wait && x->keyspace->disk &&
-           (s->wait->queue == &x->hooks.by_rank[HOOK_EVICTION_BACKPRESSURE].held ||
-            s->wait->queue == &x->replies.held);
+           s->wait->queue == &x->hooks.by_rank[HOOK_EVICTION_BACKPRESSURE].held;
 }
 
 void exec_resume_held(struct session *s) {

@@ -13,6 +13,7 @@
 #include "server/exec/linked_keys.h"
 #include "server/exec/trials.h"
 #include "server/keyspace/request/keys.h"
+#include "server/keyspace/request/replies.h"
 #include "server/keyspace/request/watch.h"
 #include "server/keyspace/request/working.h"
 #include "server/types/string/string.h"
@@ -255,7 +256,7 @@ static void cmd_exec(struct call *call) {
     else
         multi_discard(call->keyspace, s);
     struct resp_mark mark = resp_mark(call->reply);
-    x->replies.before_exec_bytes = session_reply_memory(s);
+    x->exec_flags = 0;
     resp_array(call->reply, m->count);
     const struct unit *unit = &call->keyspace->unit;
     uint64_t journal_before = unit->journal_position, stream_before = unit->stream_position,
@@ -274,6 +275,8 @@ static void cmd_exec(struct call *call) {
             i + 1 == m->count && !m->scripts)
             queued.flags &= ~(uint32_t)CALL_IN_EXEC;
         const char *forbidden = exec_refused_right(x, &queued); /* by now */
+        if (unlikely(s->flags & SESSION_REPLY_REFUSED)) forbidden = REPLY_MEMORY_ERROR;
+        x->exec_flags |= queued.command_flags;
         if (unlikely(loads_values) && forbidden == NULL)
             forbidden = cold_values_load(x, &queued);
         else if (unlikely(on_trial))

@@ -386,9 +386,6 @@ static struct job *create_job(struct slices *s, const struct call *request, size
     call.module = bound->module;
     sliced_init(&job->run, &call, bound->run, s->spare ? s->spare : fiber_create());
     s->spare = NULL;
-    size_t room_mb = s->keyspace->working.room(&s->keyspace->working) >> 20;
-    if (call.spec->flags & COMMAND_READONLY && call.spec->id != CMD_DUMP && room_mb < UINT16_MAX)
-        job->run.session.reply.limit_mb = (uint16_t)(room_mb + 1);
     job->session = request->session;
     job->request = s->requests;
     job->index = index;
@@ -414,8 +411,6 @@ static bool begin_jobs(struct slices *s, struct call *request) {
         claim_writes(&written, &call);
     }
     uint64_t until = moment_in(s, FIRST_SLICE_US);
-    bool widened = keyspace_widen_room(s->keyspace, is_exec && request->command_flags &
-                                                                   (COMMAND_WRITE | COMMAND_MAY_REPLICATE));
     s->requests++;
     for (size_t i = 0; i < count; i++) {
         struct job *job = create_job(s, request, chosen[i]);
@@ -424,7 +419,6 @@ static bool begin_jobs(struct slices *s, struct call *request) {
         waits |= computes(job) || s->mode >= SLICES_ALL;
         if (waits || is_exec) watch_sources(s, job); /* otherwise nothing runs before its handler */
     }
-    keyspace_restore_room(s->keyspace, widened);
     if (s->listens) exec_look_at_switches(s->exec);
     s->exec->cycles = clock_cycles();
     return waits;
@@ -476,16 +470,11 @@ static bool may_begin(const struct slices *s, const struct call *request) {
            !(request->session->flags & SESSION_INTERNAL) && !keyspace_imports(s->keyspace);
 }
 
-/* A read that has waited for working memory would lose it again during a job, perhaps every time. */
-static bool has_awaited_memory(const struct slices *s, const struct call *request) {
-    return request->spec->flags & COMMAND_READONLY && request->session->id == s->exec->replies.resumed_id;
-}
-
 static __attribute__((noinline)) struct exec_verdict admit_long(struct slices *s, struct call *request) {
     const struct job *own = may_begin(s, request) ? adopt_jobs(s, request) : NULL;
     bool waits = own && !own->is_ready;
     if (own == NULL && may_begin(s, request) && has_long_command(s, request) &&
-        !has_awaited_memory(s, request) && !cold_values_are_kept_for(s->exec, request->session)) {
+        !cold_values_are_kept_for(s->exec, request->session)) {
         if (call_request_bytes(request) > RESENT_BYTES && exec_halt_wait(request)) return EXEC_TAKE;
         waits = begin_jobs(s, request);
     }

@@ -159,6 +159,16 @@ struct feed {
     struct buf name;
 };
 
+/* See request/replies.h. */
+struct unsent_replies {
+    size_t bytes, exempt_bytes;
+};
+
+/* The deployment's other servers within machine_bytes, as server/lending knows them. */
+struct neighbours {
+    size_t count, share_bytes, claim_bytes;
+};
+
 struct keyspace {
     struct hash_secret secret;
     struct rng rng;
@@ -199,8 +209,10 @@ struct keyspace {
     struct lent_limit *lent;       /* borrowed: replaces maxmemory (evict.h); NULL: the limit is fixed */
     size_t exempt_bytes;           /* the sum of the modules' exemptions from maxmemory: see evict_exempt */
     struct working_memory working; /* exempt too: see request/working.h */
-    bool evicting;                 /* memory is being made: evict_step has work */
-    uint64_t least_excess;         /* bytes over maxmemory, since eviction fell behind */
+    struct unsent_replies replies;
+    struct neighbours neighbours;
+    bool evicting;         /* memory is being made: evict_step has work */
+    uint64_t least_excess; /* bytes over maxmemory, since eviction fell behind */
     size_t *fresh_bytes;   /* borrowed: of replies of this turn, which are about to leave; NULL: none */
     bool expire_on_access; /* false while replaying a journal, or a primary's stream */
     bool follows;          /* a primary, which alone expires: what is due is hidden here */

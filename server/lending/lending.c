@@ -209,11 +209,25 @@ static void update_outside_group(struct lending *l) {
     l->keyspace->lent = l->share && (has_loan || l->is_starting) ? &l->limit : NULL;
 }
 
+/* If the shares exceed its container, the server is taken to have that container to itself. */
+static struct neighbours find_neighbours(const struct lending *l) {
+    struct neighbours n = {0};
+    for (unsigned i = 0; i < l->ledger.count; i++) {
+        const struct ledger_row *row = &l->ledger.rows[i];
+        if (row == l->ledger.own) continue;
+        n.count++;
+        n.share_bytes += (size_t)row->share;
+        n.claim_bytes += (size_t)row->claim;
+    }
+    return n.share_bytes + (size_t)l->share <= l->keyspace->machine_bytes ? n : (struct neighbours){0};
+}
+
 static void update(struct lending *l) {
     if (l->ledger.own)
         update_in_group(l);
     else
         update_outside_group(l);
+    l->keyspace->neighbours = find_neighbours(l);
 }
 
 static void extend_claim(struct lent_limit *limit) {

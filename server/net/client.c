@@ -8,7 +8,7 @@
  * waits for on_closed, because the stream, and a send under way with its chunks, still need it. */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "server/keyspace/request/working.h"
+#include "server/keyspace/request/replies.h"
 #include "server/net/net_int.h"
 #include <stdio.h>
 #include <string.h>
@@ -135,8 +135,7 @@ static void resume(struct session *s) {
 static void check_output_limit(struct session *s) {
     struct client *c = client_of(s);
     client_check_output_limit(c);
-    if (client_is_shared(c) && client_is_clogged(c) && exec_running_session(c->net->exec) != s)
-        s->flags |= SESSION_HELD;
+    if (exec_running_session(c->net->exec) != s && client_is_clogged(c)) s->flags |= SESSION_HELD;
 }
 
 const struct session_ops client_session_ops = {.output_pending = output_pending,
@@ -191,8 +190,16 @@ void client_close_soon(struct client *c, const char *why) {
     c->session.flags |= SESSION_CLOSE_NOW;
 }
 
+/* A proxy closes a connection to give up its requests. */
+static bool has_requests_left(const struct client *c) {
+    const struct session *s = &c->session;
+    return session_uses_headroom(s) && !s->marks_errors &&
+           !(s->flags & (SESSION_PROXY | SESSION_COORDINATES | SESSION_PEER)) && client_has_input(c) &&
+           client_is_served(c);
+}
+
 void client_failed(struct client *c, const char *why) {
-    if (!(c->state & CLIENT_LOST) && !(c->session.flags & SESSION_LEFT_IN_HOLD) &&
+    if (!has_requests_left(c) && !(c->state & CLIENT_LOST) && !(c->session.flags & SESSION_LEFT_IN_HOLD) &&
         !client_is_held_briefly(c)) {
         client_close_soon(c, why);
         return;

@@ -45,13 +45,11 @@ static void look_at_some(struct net *net, int64_t ticks, int64_t now_ms) {
         client_memory_note(c);
         if (unlikely(net->memory.is_short)) client_tell_of_replies(c);
         if (is_idle(net, c, now_ms)) client_close_soon(c, "Closing idle client");
-        client_check_stall(c);
         if (c->soft_since_ms) client_check_output_limit(c);
         /* Who waits and has sent too much ahead is read from now and then all the same: behind it may be the
          * end of the connection. */
         bool has_room = !client_is_shared(c) || client_query_bytes(c) < net->conf.query_limit / 2;
-        if ((c->session.flags & SESSION_BLOCKED) && has_room && !exec_awaits_reader(net->exec, &c->session))
-            io_stream_recv_resume(&c->stream);
+        if ((c->session.flags & SESSION_BLOCKED) && has_room) io_stream_recv_resume(&c->stream);
     }
 }
 

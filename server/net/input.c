@@ -25,8 +25,6 @@
 #define QUERY_SLACK 1024  /* bytes that a query keeps beyond what it holds */
 #define HTTP_LOG_MS 60000 /* between two warnings of HTTP */
 
-#define PIPELINES_BYTES ((size_t)32 << 20) /* see may_send_ahead */
-
 #define EARLY_LOOK_BYTES (8 * 1024)  /* a segment of this size may begin a large argument */
 #define HEAD_FIRST_BYTES (64 * 1024) /* copying a shorter argument costs less than two more receives */
 
@@ -67,14 +65,16 @@ static void query_free_if_empty(struct client *c) {
 
 static void query_append(struct query *q, const char *bytes, size_t len) {
     if (len == 0) return;
-    if (q->cap - q->len < len && q->pos) {
+    /* A long pipeline must not be moved for each piece that arrives. */
+    if (q->cap - q->len < len && q->pos > (q->ahead_bytes ? q->len / 4 : 0)) {
         memmove(q->bytes, q->bytes + q->pos, q->len - q->pos);
         q->len -= q->pos;
         q->pos = 0;
     }
     if (q->cap - q->len < len) {
         size_t want = q->len + len;
-        q->cap = mem_good_size(want + (want < (1u << 20) ? want : 1u << 20) / 2);
+        q->cap =
+            mem_good_size(want + (q->ahead_bytes ? want / 4 : (want < (1u << 20) ? want : 1u << 20) / 2));
         q->bytes = mem_realloc(q->bytes, q->cap);
     }
     memcpy(q->bytes + q->len, bytes, len);
@@ -277,7 +277,7 @@ static void detach_large(struct client *c) {
         q->len -= have;
     }
     query_shrink(q);
-    client_set_ahead_bytes(c, 0);
+    if (q->ahead_bytes) client_set_ahead_bytes(c, q->cap);
 }
 
 /* For a client without other input: if `buf` ends inside a large argument of its first command, takes `buf`.
@@ -304,14 +304,17 @@ static bool detach_early(struct client *c, struct io_buf buf) {
 
 /* --- receiving --- */
 
-/* Many clients send a whole pipeline before they read. If the server waits for such a client to read, it must
- * go on receiving. */
-static bool may_send_ahead(struct client *c) {
-    if (c->query == NULL || (c->session.flags & SESSION_CLOSE_NOW) || client_is_shared(c) ||
-        !exec_awaits_reader(c->net->exec, &c->session))
-        return false;
-    client_set_ahead_bytes(c, c->query->cap);
-    return c->net->memory.ahead.bytes < PIPELINES_BYTES + working_free_bytes(&c->net->keyspace->working) / 2;
+/* Many clients send a whole pipeline before they read. While the server waits for such a client to read, it
+ * must go on receiving. */
+static bool may_send_ahead(const struct client *c) {
+    return c->state & CLIENT_CLOGGED && !client_is_shared(c);
+}
+
+/* Call after the query has changed its size. */
+static void note_ahead_bytes(struct client *c) {
+    if (c->query && unlikely(c->query->ahead_bytes || may_send_ahead(c)) &&
+        !(c->session.flags & SESSION_CLOSE_NOW))
+        client_set_ahead_bytes(c, c->query->cap);
 }
 
 void client_input_ready(struct client *c) {
@@ -321,10 +324,7 @@ void client_input_ready(struct client *c) {
         stash(c);
         size_t waiting = client_query_bytes(c);
         if (waiting_over_query_limit(c)) return;
-        if (may_send_ahead(c))
-            io_stream_recv_resume(&c->stream);
-        else if (waiting > NET_BLOCKED_BYTES)
-            io_stream_recv_pause(&c->stream);
+        if (waiting > NET_BLOCKED_BYTES) io_stream_recv_pause(&c->stream);
         return;
     }
     if (!list_linked(&c->input)) list_append(&net->input, &c->input);
@@ -347,6 +347,7 @@ void client_received(struct client *c, struct io_buf buf) {
         stash(c);
         query_append(query_of(c), buf.bytes, buf.len);
         io_buf_return(net->io, buf);
+        note_ahead_bytes(c);
         if (unlikely(client_query_bytes(c) > NET_AHEAD_BYTES) && !may_send_ahead(c))
             io_stream_recv_pause(&c->stream);
         client_memory_changed(c);
@@ -391,6 +392,7 @@ static enum resp_result cut(struct client *c, struct resp_command *out, size_t *
 static bool may_run(struct client *c) {
     struct session *s = &c->session;
     bool is_clogged = client_is_clogged(c);
+    c->state &= ~(uint32_t)CLIENT_CLOGGED;
     if (likely(
             !(s->flags & (SESSION_CLOSE_NOW | SESSION_CLOSE_AFTER_REPLY | SESSION_BLOCKED | SESSION_HELD)) &&
             !is_clogged))
@@ -398,14 +400,17 @@ static bool may_run(struct client *c) {
     if (s->flags & (SESSION_CLOSE_NOW | SESSION_CLOSE_AFTER_REPLY)) {
         list_remove(&c->input);
         drop_input(c);
+        if (s->flags & SESSION_REPLY_REFUSED)
+            io_stream_recv_resume(&c->stream); /* it may send before it reads */
         return false;
     }
     if ((s->flags & SESSION_BLOCKED) || is_clogged) {
         list_remove(&c->input);
         stash(c);
-        if (!is_clogged) return false;
+        if (s->flags & SESSION_BLOCKED) return false;
         c->state |= CLIENT_CLOGGED;
-        io_stream_recv_pause(&c->stream);
+        note_ahead_bytes(c);
+        (may_send_ahead(c) ? io_stream_recv_resume : io_stream_recv_pause)(&c->stream);
         return false;
     }
     s->flags &= ~(uint64_t)SESSION_HELD;
@@ -542,7 +547,6 @@ static void settle(struct net *net, const struct net_run *run) {
         } else {
             stash(c);
             list_remove(&c->input);
-            if (may_send_ahead(c)) io_stream_recv_resume(&c->stream);
         }
     }
     if (unlikely(c->query != NULL)) {

@@ -13,10 +13,9 @@
  * is being closed for one is not counted any more. */
 #include "common/base/mem.h"
 #include "common/connection/fieldsets.h"
-#include "server/keyspace/disk/large_claims.h"
 #include "server/keyspace/keyspace.h"
+#include "server/keyspace/request/replies.h"
 #include "server/keyspace/request/waiting.h"
-#include "server/keyspace/request/working.h"
 #include "server/net/net_int.h"
 #include "server/tracking/tracking.h"
 #include <string.h>
@@ -87,8 +86,7 @@ void client_memory_note(struct client *c) {
 }
 
 void client_set_ahead_bytes(struct client *c, size_t bytes) {
-    struct evict_exemption *ahead = &c->net->memory.ahead;
-    evict_exempt(c->net->keyspace, ahead, ahead->bytes + bytes - c->query->ahead_bytes);
+    replies_resize(c->net->keyspace, c->query->ahead_bytes, bytes);
     c->query->ahead_bytes = bytes;
 }
 
@@ -102,7 +100,7 @@ void client_memory_leaves(struct client *c) {
     struct keyspace *ks = c->net->keyspace;
     struct session *s = &c->session;
     c->net->memory.sums[c->kind] -= c->memory;
-    session_set_working_bytes(ks, s, 0);
+    session_set_reply_bytes(ks, s, 0);
     if (c->query) client_set_ahead_bytes(c, 0);
     c->memory = owned_bytes(c);
     evict_exempt(ks, &c->net->memory.leaving, c->net->memory.leaving.bytes + c->memory);
@@ -131,16 +129,14 @@ void net_memory_note_all(struct net *net) {
     }
 }
 
-size_t net_counted_memory(void *owner, size_t *reply_bytes) {
+size_t net_counted_memory(void *owner) {
     const struct net *net = owner;
-    size_t bytes = 0, exempt = net->memory.ahead.bytes;
-    *reply_bytes = 0;
+    size_t bytes = 0, exempt = net->keyspace->replies.exempt_bytes;
     LIST_EACH(const struct client, c, &net->clients, all) {
         enum client_kind kind = client_kind(c);
         if ((kind != KIND_NORMAL && kind != KIND_PUBSUB) || c->session.flags & SESSION_CLOSE_NOW) continue;
-        *reply_bytes += session_reply_memory(&c->session);
         bytes += owned_bytes(c) + session_multi_bytes(&c->session) / 4; /* the allocator rounds those up */
-        exempt += ((size_t)c->session.working_kb << 10) + (c->query ? client_query_announced(c) : 0);
+        if (c->query) exempt += client_query_announced(c);
     }
     return bytes > exempt ? bytes - exempt : 0;
 }
@@ -153,14 +149,15 @@ void net_memory_next_second(struct net *net) {
     const struct keyspace_stats *stats = &net->keyspace->stats;
     net->memory.is_short = stats->evicted_keys != net->memory.evicted_keys || stats->exceeded_since_ms != 0;
     net->memory.evicted_keys = stats->evicted_keys;
+    replies_resize(net->keyspace, 0, 0); /* the headroom may have changed */
 }
 
-/* Unread output outside the working memory takes the room of keys. The log says why they are gone. */
+/* Unread output beyond the headroom takes the room of keys. The log says why they are gone. */
 void client_tell_of_replies(struct client *c) {
     struct net *net = c->net;
     uint64_t maxmemory = net->keyspace->conf.maxmemory;
-    size_t bytes = session_reply_memory(&c->session), exempt = (size_t)c->session.working_kb << 10;
-    bytes -= exempt < bytes ? exempt : bytes;
+    size_t bytes = session_reply_memory(&c->session);
+    if (c->session.reply_kb && net->keyspace->replies.bytes == net->keyspace->replies.exempt_bytes) return;
     if (!net->memory.is_short || net->memory.limited || maxmemory == 0 || bytes < maxmemory / 10) return;
     if (net->memory.told_ms && net_now_ms(net) - net->memory.told_ms < TOLD_MS) return;
     net->memory.told_ms = net_now_ms(net);
@@ -172,42 +169,6 @@ void client_tell_of_replies(struct client *c) {
                 "bounds what clients may take from the keys.",
                 bytes, buf_cstr(&line));
     buf_deinit(&line);
-}
-
-#define LATE_MS    2000 /* a send to a slow reader ends only when much of the kernel's buffer has drained */
-#define STALLED_MS 5000
-
-/* The server waits for it to read, and it may be waiting to send. */
-static bool is_stuck(const struct client *c) {
-    return exec_awaits_reader(c->net->exec, &c->session) && io_stream_recv_paused(&c->stream);
-}
-
-static void note_late_reading(struct client *c) {
-    if (net_now_ms(c->net) - c->active_ms >= LATE_MS && is_stuck(c) && !client_is_shared(c))
-        c->session.flags |= SESSION_READS_LATE;
-}
-
-/* A client that reads nothing may keep its replies for as long as no request needs their memory. */
-void client_check_stall(struct client *c) {
-    struct net *net = c->net;
-    const struct session *s = &c->session;
-    note_late_reading(c);
-    if (net_now_ms(net) - c->active_ms < STALLED_MS) return;
-    if ((s->flags & SESSION_NO_EVICT) || client_is_unlimited(c) || !io_stream_sending(&c->stream)) return;
-    bool is_needed = exec_awaits_working_memory(net->exec) || !working_free_bytes(&net->keyspace->working);
-    size_t needed_bytes = large_claim_awaits_replies(net->keyspace) ? s->unsent_bytes
-                          : is_needed                               ? (size_t)s->working_kb << 10
-                                                                    : 0;
-    if (!is_stuck(c) && needed_bytes <= WORKING_SMALL_BYTES / 2) return;
-    struct buf line = {0};
-    client_describe(c, &line);
-    log_warning(net->log, "Closing a client that does not read its replies, because %s: %s",
-                large_claim_awaits_replies(net->keyspace) ? "they fill 'maxmemory'"
-                                                          : "'working-memory' is used up",
-                buf_cstr(&line));
-    buf_deinit(&line);
-    net->stats.evicted++;
-    client_close_soon(c, NULL);
 }
 
 /* --- the limit --- */

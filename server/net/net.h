@@ -132,9 +132,8 @@ void net_session_lift_limits(struct session *s);
 const char *net_session_name(const struct session *s);
 /* The client's line as CLIENT LIST shows it, without line end. */
 void net_session_describe(const struct session *s, struct buf *out);
-/* About the clients' memory that counts towards maxmemory, and that of all their replies; looks at each of
- * them. */
-size_t net_counted_memory(void *owner, size_t *reply_bytes);
+/* About the clients' memory that counts towards maxmemory; looks at each of them. */
+size_t net_counted_memory(void *owner);
 /* Memory that clients take, for INFO memory (mem_clients_normal); looks at each of them. And that of
  * replicas, as it was when that was last asked. */
 size_t net_clients_bytes(struct net *net);

@@ -30,7 +30,7 @@
 #define NET_LENT_BYTES    (16 * 1024)   /* so much of a client may stay in receive buffers over turns */
 #define NET_BLOCKED_BYTES (64 * 1024)   /* a blocked client may send ahead that much, then it is paused */
 #define NET_AHEAD_BYTES   (1024 * 1024) /* any client: beyond it nothing more is read before some was run */
-#define NET_UNREAD_MAX    (256 * 1024 * 1024) /* replies not taken: beyond it, no further commands are run */
+#define NET_UNREAD_MAX    (256 * 1024 * 1024) /* replies not taken: beyond it, further commands wait */
 #define NET_TICK_US       100000
 #define NET_FDS_RESERVED  32 /* descriptors beside those of clients */
 
@@ -60,7 +60,7 @@ struct net_stats {
 
 /* Input that could not be run at once. Exists only while there is some. */
 struct query {
-    size_t ahead_bytes;        /* its part of net.memory.ahead */
+    size_t ahead_bytes;        /* counted with the unsent replies, behind which it has waited */
     struct resp_parser parser; /* its place in the incomplete command at `pos` */
     char *bytes;               /* owned; [pos, len) is not consumed */
     size_t pos, len, cap;
@@ -155,7 +155,6 @@ struct clients_by_id {
 struct net_memory {
     struct evict_exemption leaving; /* clients that are being closed, whose memory is about to be freed */
     struct evict_exemption left;    /* abandoned output, while the pool frees it in slices */
-    struct evict_exemption ahead;   /* pipelines of reads that wait for their own clients */
     bool limited;    /* maxmemory-clients is set: sums are exact after every batch; otherwise once a second */
     bool unfinished; /* more is to be evicted in the next turn */
     size_t sums[CLIENT_KINDS];
@@ -240,8 +239,8 @@ struct session *client_open(struct net *net, int socket, uint64_t session_flags,
                             struct io_tls_context *tls); /* tls NULL: in clear text */
 /* At the next safe moment. `why` goes to the log (verbose), NULL: already said. */
 void client_close_soon(struct client *c, const char *why);
-/* Receiving or sending has failed. A client in a brief hold becomes CLIENT_LOST: its input still runs, as
- * after a FIN, and its output is discarded. Any other is closed. */
+/* Receiving or sending has failed. A client with requests left becomes CLIENT_LOST: they still run, as after
+ * a FIN, and its output is discarded. Any other is closed. */
 void client_failed(struct client *c, const char *why);
 /* Lets go of all clients that are to be closed. Not inside a batch. */
 void clients_bury_dying(struct net *net);
@@ -267,7 +266,8 @@ static inline bool client_is_held_briefly(const struct client *c) {
 /* Something that it has sent is still to be answered: requests, or a command that takes long by itself (KEYS,
  * SAVE). */
 static inline bool client_is_served(const struct client *c) {
-    return list_linked(&c->input) || session_is_in_progress(&c->session) || client_is_held_briefly(c);
+    return list_linked(&c->input) || (c->state & CLIENT_CLOGGED && c->query) ||
+           session_is_in_progress(&c->session) || client_is_held_briefly(c);
 }
 
 /* --- by_id.c --- */
@@ -326,7 +326,6 @@ void net_memory_next_second(struct net *net);
 /* Logs one whose waiting replies take the room of keys; for each client, while memory is short. */
 void client_tell_of_replies(struct client *c);
 void client_set_ahead_bytes(struct client *c, size_t bytes); /* it has a query */
-void client_check_stall(struct client *c);
 void net_exempt_abandoned_output(struct net *net);
 /* After maxmemory-clients changed. */
 bool net_memory_limit_changed(void *owner, struct conf_error *err);

@@ -16,7 +16,7 @@
 #include "common/base/panic.h"
 #include "common/resp/resp_reply.h"
 #include "server/exec/halt.h"
-#include "server/keyspace/request/working.h"
+#include "server/keyspace/request/replies.h"
 #include "server/net/net_int.h"
 #include "server/repl/primary/replicas.h"
 #include <stdio.h>
@@ -115,7 +115,7 @@ static inline void resume_input(struct client *c) {
     if (likely(!(c->state & CLIENT_CLOGGED)) || client_is_clogged(c) || c->state & CLIENT_CLOSED) return;
     c->state &= ~(uint32_t)CLIENT_CLOGGED;
     io_stream_recv_resume(&c->stream);
-    if (client_has_input(c)) client_input_ready(c);
+    if (c->query || client_has_input(c)) client_input_ready(c);
 }
 
 /* --- the commit gate --- */
@@ -464,7 +464,7 @@ static bool send_some(struct client *c) {
     }
     if (count == 0) return false;
     c->out_unsent = chunk;
-    c->active_ms = net_now_ms(c->net); /* a client that has waited long for this reply has not stalled */
+    c->active_ms = net_now_ms(c->net); /* a client that has waited long for this reply is not idle */
     const uint64_t more = SESSION_CLOSE_AFTER_REPLY | SESSION_REPLICA; /* a full sync goes on from on_sent */
     bool last = chunk == NULL && !(c->session.flags & more) && !(c->state & (CLIENT_EOF | CLIENT_CLOGGED)) &&
                 !client_is_clogged(c);
@@ -483,7 +483,6 @@ static inline void release_output(struct client *c, struct resp_chunk *end) {
     session_note_replies(c->net->keyspace, &c->session);
     client_memory_changed(c);
     c->active_ms = net_now_ms(c->net);
-    c->session.flags &= ~(uint64_t)SESSION_READS_LATE;
     resume_input(c);
 }
 

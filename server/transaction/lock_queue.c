@@ -342,8 +342,7 @@ static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
 bool lock_request_awaits_disk(const struct lock_request *request) {
     const struct lock_waiter *w = request->waiter;
     const struct disk *d = w && w->awaits_disk ? w->queue->keyspace->disk : NULL;
-    return d && !(w->values.large && large_claim_awaits_replies(d->keyspace)) &&
-           record_reads_age_us(&d->file) < (int64_t)LOCK_STUCK_MS * 1000;
+    return d && record_reads_age_us(&d->file) < (int64_t)LOCK_STUCK_MS * 1000;
 }
 
 /* Blocked commands get the elements that a transaction has pushed before the next one locks their keys. */

@@ -135,7 +135,6 @@ def test_unread_replies_evict_nothing(sandbox, name):
     keys = store(server.client(), "k", 150, LARGE)
     readers = [(server.connect(), keys[n::count]) for n in range(count)]
     for connection, share in readers:
-        connection.run("CLIENT", "NO-EVICT", "ON")
         for request in requests_for(share):
             connection.send(*request)
     store(server.client(), "other", 64, LARGE)
@@ -146,7 +145,8 @@ def test_unread_replies_evict_nothing(sandbox, name):
 
     with concurrent.futures.ThreadPoolExecutor(count) as pool:
         assert all(pool.map(read, readers))
-    assert total([server], "evicted_keys") == 0 and total([server], "used_memory_peak") < PEAK_MAX
+    assert total([server], "evicted_keys") == 0
+    assert "MGET" in name or total([server], "used_memory_peak") < PEAK_MAX  # a pipeline waits for its own client
 
 
 EXCHANGES = {"GETSET": lambda pipeline, key, new: pipeline.exists(key).getset(key, new),
@@ -183,8 +183,7 @@ def test_client_that_never_reads_does_not_stop_large_requests(sandbox):
     stalled.send("MGET", *first)
     wait_until(lambda: "cmdstat_mget" in server.info("commandstats"), "its reply is written")
     assert REQUESTS["MGET"][1](server.client(), second, LARGE)
-    assert [total([server], name) for name in ("evicted_clients", "evicted_keys")] == [1, 0]
-    assert "because they fill 'maxmemory'" in server.log()
+    assert [total([server], name) for name in ("evicted_clients", "evicted_keys")] == [0, 0]
 
 
 def test_readers_of_a_replica_do_not_hold_its_stream(sandbox):
@@ -196,7 +195,6 @@ def test_readers_of_a_replica_do_not_hold_its_stream(sandbox):
     send_values_to_disk([replica])
     readers = [replica.connect(), replica.connect()]
     for reader, keys in zip(readers, groups):
-        reader.run("CLIENT", "NO-EVICT", "ON")
         reader.send("MGET", *keys)
     wait_until(lambda: "cmdstat_mget" in replica.info("commandstats"), "one reply is written")
     transaction(client, [("APPEND", key, "x") for key in groups[2]])

@@ -1,4 +1,4 @@
-"""Values always fill the memory of a server with a disk. They leave for a read that needs it as working memory."""
+"""Values always fill the memory of a server with a disk. They leave for a query that needs it as working memory."""
 import concurrent.futures
 import contextlib
 import json
@@ -11,6 +11,7 @@ from lib.disk_values import LARGE, MB, OPTIONS, STAYS, store, total, writer_besi
 MAXMEMORY = 64 * MB
 PEAK_MAX = MAXMEMORY * 5 // 4
 COUNT = 8000
+REPLY_BYTES = 16 * MB
 
 
 def texts():
@@ -22,16 +23,6 @@ def run_all(client, commands):
     for command in commands:
         pipeline.execute_command(*command)
     pipeline.execute()
-
-
-def prepare_keys(client):
-    run_all(client, [("SET", "long" + text * 8, 1) for text in texts()[::8]])
-    return lambda: len(client.keys("long*")) == COUNT // 8
-
-
-def prepare_document(client):
-    run_all(client, [("JSON.SET", "document", "$", "[]"), *(("JSON.ARRAPPEND", "document", "$", json.dumps(text)) for text in texts())])
-    return lambda: json.loads(client.execute_command("JSON.GET", "document")) == texts()
 
 
 def prepare_query(*query):
@@ -56,7 +47,7 @@ def prepare_series(client):
 
 
 # Each needs more than `working-memory`.
-READS = {"KEYS": prepare_keys, "JSON.GET": prepare_document, "TS.MRANGE": prepare_series, "indexed-JSON": prepare_indexed_document,
+READS = {"TS.MRANGE": prepare_series, "indexed-JSON": prepare_indexed_document,
          "FT.SEARCH": prepare_query("FT.SEARCH", "index", "*"),
          "FT.AGGREGATE": prepare_query("FT.AGGREGATE", "index", "*", "LOAD", 1, "@text")}
 
@@ -68,13 +59,13 @@ def start(sandbox, name):
     return server, is_right
 
 
-def assert_room_returns_to_values(server):
+def assert_room_returns_to_values(server, replies=0):
     def is_filled():
         store(server.client(), "later", 64, LARGE)
         return total([server], "used_memory") > MAXMEMORY * 0.9
 
     wait_until(is_filled, "values use the memory again")
-    assert total([server], "evicted_keys") == 0 and total([server], "used_memory_peak") < PEAK_MAX
+    assert total([server], "evicted_keys") == 0 and total([server], "used_memory_peak") < PEAK_MAX + replies * REPLY_BYTES
 
 
 @pytest.mark.parametrize("clients", [1, 3])
@@ -83,7 +74,7 @@ def test_values_leave_for_a_read(sandbox, name, clients):
     server, is_right = start(sandbox, name)
     with writer_beside(server.client()), concurrent.futures.ThreadPoolExecutor(clients) as pool:
         assert all(pool.map(lambda _: is_right(), range(clients)))
-    assert_room_returns_to_values(server)
+    assert_room_returns_to_values(server, clients - 1)
 
 
 @pytest.mark.parametrize("name", READS)

@@ -22,8 +22,6 @@ from .subjects import Sample, Subject, name_of, specs_of
 from .table import Command
 
 SIZE, CROWD = 10000, 30
-# At the usual size these replies nearly fill the free memory, so the kernel's buffers would decide the verdict.
-LARGER_SIZES = {"hash-of-1k": 10 * SIZE, "list-of-1k": 10 * SIZE, "keys": 3 * SIZE}
 COLD_SIZE = 3000  # a much larger collection stays in memory
 USED_BYTES = 18 << 20  # ballast fills each server up to this
 BALLAST_BYTES, COLD_BALLAST_BYTES = 256 << 10, 1280 << 10  # of each value; those of a cold server are too large for its disk
@@ -52,6 +50,7 @@ class Store:
         self.front, self.client, self.ballast_bytes = front, Client(front), ballast_bytes
         self.servers = {server: server.client() for server in servers}
         self.anchors = forms.ANCHORS[:len(servers)]
+        self.reply_bytes = 0  # of the latest readers together
 
     def load(self, sample: Sample) -> None:
         sample.load(self.client)
@@ -82,12 +81,14 @@ class Store:
             for reader in readers:
                 reader.socket.sendall(b"".join(map(encode, [*commands, ("ECHO", END)])))
         tails, refusals, deadline_s = {reader.socket: b"" for reader in readers}, [], time.monotonic() + 4 * TIMEOUT_S
+        self.reply_bytes = 0
         while tails:
             assert time.monotonic() < deadline_s, "%.200r is not answered" % commands
             refusals += self.write()
             for ready in select.select(list(tails), [], [], 0.002)[0]:
                 data = ready.recv(1 << 22)
                 assert data, "%.200r has ended its connection" % commands
+                self.reply_bytes += len(data)
                 tails[ready] = (tails[ready] + data[-64:])[-64:]
                 if END in tails[ready]:
                     del tails[ready]
@@ -103,7 +104,7 @@ class Store:
             admin.config_set("maxmemory", 0)
             if admin.info("stats")["evicted_keys"]:
                 harms.append("a key was evicted")
-            if peak_bytes(server) > limit * (1 + OVERHEAD_SHARE) + OVERHEAD_BYTES:
+            if peak_bytes(server) > (limit + self.reply_bytes) * (1 + OVERHEAD_SHARE) + OVERHEAD_BYTES:
                 harms.append(f"a server took {peak_bytes(server) >> 20} MB with a maxmemory of {limit >> 20} MB")
         return sorted(set(harms))
 
@@ -122,7 +123,7 @@ class ReadsLaw:
         return Store(deployment.proxy, deployment.servers, self.ballast_bytes)
 
     def read(self, store: Store, subject: Subject, suffix: str) -> None:
-        sample = Sample(subject, COLD_SIZE if self.is_cold else LARGER_SIZES.get(subject.name, SIZE))
+        sample = Sample(subject, COLD_SIZE if self.is_cold else SIZE)
         store.load(sample)
         for row in subject.rows:
             step = next(sample.steps(row))

@@ -1,4 +1,4 @@
-"""JSON paths and their replies stay within the working memory."""
+"""A JSON path is refused if its reply is many times as large as all data."""
 import json
 
 import pytest
@@ -13,9 +13,9 @@ def test_long_reply_is_whole_or_refused(sandbox):
     compact = json.dumps(document, separators=(",", ":")).encode()
     run("JSON.SET", "d", "$", compact)
     run("CONFIG", "SET", "maxmemory", 1, "working-memory", "1mb")
-    repeated = "$[%s]" % ",".join(["'text'"] * 20)
-    for command in [("JSON.GET", "d", repeated), ("JSON.RESP", "d", repeated), ("JSON.GET", "d", "INDENT", " " * 100),
-                    ("JSON.MGET", *"d" * 10, "$"), ("JSON.DEL", "d", "$['rows','rows','rows']..*"),
+    repeated = "$[%s]" % ",".join(["'text'"] * 2000)
+    for command in [("JSON.GET", "d", repeated), ("JSON.RESP", "d", repeated), ("JSON.GET", "d", "INDENT", " " * 5000),
+                    ("JSON.MGET", *"d" * 1000, "$"), ("JSON.DEL", "d", "$['rows','rows','rows']..*"),
                     ("EVAL_RO", "return #redis.call('JSON.GET', KEYS[1], ARGV[1])", 1, "d", repeated)]:
         with pytest.raises(ReplyError, match="working memory"):
             run(*command)

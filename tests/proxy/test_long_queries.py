@@ -83,16 +83,15 @@ def test_a_long_query_times_out_only_if_its_server_is_silent(sandbox):
         server.shutdown()
 
 
-@pytest.mark.parametrize("query", [("KEYS", "*"), BY_LABEL])
-def test_large_results_wait_for_each_other_or_are_refused(sandbox, query):
+def test_large_results_wait_for_each_other_or_are_refused(sandbox):
     proxy, _, names = start_with_long_names(sandbox, 3000)
     proxy.run("CONFIG", "SET", "proxy-working-memory", "1mb")
-    refusal, size = replies(proxy.connect(), [query, ("DBSIZE",)])
+    refusal, size = replies(proxy.connect(), [BY_LABEL, ("DBSIZE",)])
     assert "'proxy-working-memory'" in str(refusal) and size == len(names)
     proxy.run("CONFIG", "SET", "proxy-working-memory", "5mb")
 
     def ask(i):
-        connection = send(proxy, *query)
+        connection = send(proxy, *BY_LABEL)
         return connection.close() if i % 4 == 0 else sorted(connection.read())
 
     with ThreadPoolExecutor(12) as threads:
@@ -111,7 +110,7 @@ def test_a_reply_that_is_not_read_meets_the_output_limit(sandbox):
     assert client.socket.recv(1) == b"*"
     assert proxy.info("clients")["client_recent_max_output_buffer"] < 2**21
     proxy.run("CONFIG", "SET", "request-timeout", 100, "client-output-buffer-limit", "normal 4mb 0 0")
-    wait_until(lambda: proxy.info("memory")["proxy_working_memory_bytes"] == 0, "the client is closed")
+    wait_until(lambda: proxy.info("stats")["client_output_buffer_limit_disconnections"], "the client is closed")
 
 
 @pytest.mark.parametrize("copies", [1, 2])

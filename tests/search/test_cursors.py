@@ -168,7 +168,7 @@ def test_what_outlives_a_script_fits_the_working_memory(sandbox):
     c = fill(sandbox.server("--save", "", "--working-memory", "1mb").connect())
     script = "local rows = redis.call(unpack(ARGV)) if KEYS[1] then redis.call('DEL', KEYS[1]) end return rows"
     cursor = (*EXPORT, "GROUPBY", 1, "@body", "WITHCURSOR", "COUNT", 1)
-    for commands in ([("EVAL", script, 0, *EXPORT)], [("EVAL", script, 1, "k", *cursor)], [["MULTI"], ("DEL", "k"), cursor, ["EXEC"]]):
+    for commands in ([("EVAL_RO", script, 0, *EXPORT)], [("EVAL", script, 1, "k", *cursor)], [["MULTI"], ("DEL", "k"), cursor, ["EXEC"]]):
         assert "OOM" in repr(replies(c, commands)), commands
     assert len(c.run("EVAL", script, 0, *EXPORT, "LIMIT", 0, 300)) == 301
     assert len(c.run("EVAL", script, 1, "k", *EXPORT)) == COUNT + 1

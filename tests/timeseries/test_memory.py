@@ -26,7 +26,7 @@ def test_groups_fit_where_their_samples_do_not(sandbox, shards):
     for reader in readers:
         assert reader.read() == [[b"all=yes", [], [[time, b"200"] for time in range(1, 2001)]]]
     empty = "-", "+", "AGGREGATION", "max", 1, "EMPTY"
-    for command in QUERY, ("TS.RANGE", "gap", *empty), ("TS.MRANGE", *empty, "FILTER", "gap=yes"):
+    for command in QUERY, ("TS.MRANGE", *empty, "FILTER", "gap=yes"):
         assert "working memory" in answer(connection, command)
     assert "working memory" in str(replies(connection, [("MULTI",), QUERY, ("EXEC",)]))
     wait_until(lambda: server.info("memory")["working_memory_bytes"] == 0, "all is released")

@@ -242,30 +242,6 @@ def test_a_read_on_a_replica_never_holds_the_stream(sandbox):
     assert replies(admin, parse("REPLICAOF NO ONE; DEBUG SLICES ALL; SCARD d"))[2] == client.read() == 400
 
 
-def test_a_reply_must_fit_the_working_memory(sandbox):
-    server = sandbox.server("--working-memory", "1mb")
-    client = server.connect()
-    client.run("SADD", "a", *(b"%0600d" % i for i in range(5000)))
-    client.run("CONFIG", "SET", "maxmemory", 1)
-    assert "working-memory" in replies(client, parse("SUNION a b"))[0]
-    assert client.run("SINTERCARD", 2, "a", "a") == 5000
-
-
-def test_a_read_that_has_waited_for_memory_runs_at_once(sandbox):
-    server = sandbox.server("--enable-debug-command", "yes", "--working-memory", "32mb")
-    admin, hog, client = server.connect(), server.connect(), server.connect()
-    admin.run("SADD", "a", *(b"%01000d" % i for i in range(24000)))
-    admin.run("CONFIG", "SET", "maxmemory", 1)
-    hog.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-    hog.send("SMEMBERS", "a")
-    wait_until(lambda: int(server.info("memory")["working_memory_bytes"]), "the unread reply holds the memory")
-    admin.run("DEBUG", "SLICES", "NONE")
-    send_held(admin, client, parse("SINTER a"))
-    admin.run("DEBUG", "SLICES", "PAUSE")
-    hog.close()
-    assert len(client.read()) == 24000
-
-
 def test_a_long_string_is_compressed_in_blocks(sandbox):
     client, value = sandbox.server().connect(), b"".join(b"line %d" % i for i in range(120000))
     payload = replies(client, [("SET", "a", value), ("DUMP", "a")])[1]

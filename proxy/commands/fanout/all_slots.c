@@ -43,7 +43,7 @@ struct attempt {
     struct buf text;
     struct ts_latest latest;
     struct buf query; /* the first text, if a query by label takes further rounds */
-    bool writes, may_be_long, is_long;
+    bool writes, has_budget, may_be_long, is_long;
     struct gather_round round;
     struct gather_budget budget;
     struct pool_series *pool; /* owned; NULL unless series of a pool are merged */
@@ -116,7 +116,7 @@ static void send_round(struct attempt *a) {
                               .is_private = a->is_long,
                               .is_long = a->is_long && !a->writes,
                               .fails_at_halt = a->may_be_long || (a->writes && s->map->moves_keys),
-                              .budget = a->may_be_long ? &a->budget : NULL};
+                              .budget = a->has_budget ? &a->budget : NULL};
     if (s->map->can_migrate) a->round.check = SLICE("*2\r\n$7\r\nCLUSTER\r\n$4\r\nINFO\r\n");
     if (a->pool) pool_series_begin(a->pool, s);
     a->epoch = routing_epoch(s);
@@ -251,7 +251,8 @@ void all_slots_run(struct request *whole, struct amendments *exec, struct slice 
     struct attempt *a = mem_alloc(sizeof(*a));
     *a = (struct attempt){.thread = c->thread, .whole = whole, .exec = exec, .merger = merger};
     a->writes = spec->flags & COMMAND_WRITE;
-    a->may_be_long = spec->id == CMD_KEYS || spec->route_kind == ROUTE_KIND_SERIES;
+    a->has_budget = spec->route_kind == ROUTE_KIND_SERIES;
+    a->may_be_long = spec->id == CMD_KEYS || a->has_budget;
     a->is_long = a->may_be_long && c->servers->router.copies > 1; /* such servers do not halt */
     if (merger && c->servers->map->is_pool) a->pool = mem_zalloc(sizeof(*a->pool));
     buf_append_slice(&a->text, text);

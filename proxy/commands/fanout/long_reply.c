@@ -35,7 +35,9 @@ static bool waits_for_client(struct thread *t, struct long_reply *r) {
     }
     bool has_stalled = retry_is_over(t, r->sent_us);
     set_draining(t, r, !has_stalled);
-    c->stalled_bytes = has_stalled ? r->memory.bytes : 0;
+    c->stalled_bytes = 0;
+    for (unsigned i = 0; has_stalled && i < r->part_count; i++)
+        c->stalled_bytes += r->parts[i].len;
     return waits;
 }
 

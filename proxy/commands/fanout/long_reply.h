@@ -1,5 +1,5 @@
 /* Writes a merged reply in slices, no faster than its client reads. Other clients run between the slices, and
- * the proxy holds only the shards' results, which count as working memory. */
+ * the proxy holds only the shards' results. Those of a query count as working memory. */
 #ifndef TORC_PROXY_LONG_REPLY_H
 #define TORC_PROXY_LONG_REPLY_H
 

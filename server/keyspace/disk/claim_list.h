@@ -11,8 +11,7 @@ struct large_claim {
     struct fetch_claim *claim;
     bool is_reading, is_of_client;
     struct buf keys;
-    size_t at;                          /* of the next key */
-    size_t reply_bytes, reserved_bytes; /* if the size of its reply is known; the second grows to the first */
+    size_t at; /* of the next key */
     int64_t waits_since_ms;
 };
 

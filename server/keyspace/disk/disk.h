@@ -51,9 +51,8 @@ struct disk {
     struct link large_claims;
 
     /* The folder's owner sets these. */
-    size_t overdraft_bytes;   /* values of requests that are exempt only because no other value can leave */
-    size_t reserved_bytes;    /* kept free for replies and working memory; it counts as used */
-    bool replies_fill_memory; /* a reply keeps a large string even after that has left */
+    size_t overdraft_bytes; /* values of requests that are exempt only because no other value can leave */
+    size_t reserved_bytes;  /* kept free for replies and working memory; it counts as used */
 
     /* damage.c's. */
     struct map damaged;           /* by place */

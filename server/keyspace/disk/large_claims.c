@@ -35,7 +35,7 @@ size_t large_claim_client_bytes(const struct disk *d) {
 size_t large_claim_reply_bytes(const struct disk *d) {
     const struct large_claim *l = first_claim(d);
     if (likely(l == NULL)) return 0;
-    size_t bytes = MAX(bytes_of(l), l->reserved_bytes);
+    size_t bytes = bytes_of(l);
     return bytes - MIN(bytes, keyspace_assured_working_room(d->keyspace));
 }
 
@@ -54,11 +54,6 @@ static bool overfills(const struct disk *d, size_t bytes) {
            evict_lasting_bytes(ks) + (int64_t)bytes - (int64_t)disk_excess_bytes_max(ks) > ks->disk_limit;
 }
 
-bool large_claim_awaits_replies(const struct keyspace *ks) {
-    const struct large_claim *l = ks->disk && ks->disk->replies_fill_memory ? first_claim(ks->disk) : NULL;
-    return l && l->at < l->keys.len;
-}
-
 static bool can_go_on(const struct disk *d, const struct large_claim *l) {
     const struct keyspace *ks = d->keyspace;
     bool awaits_others = l->waits_since_ms && llabs(ks->now_ms - l->waits_since_ms) < PATIENCE_MS &&
@@ -71,7 +66,7 @@ static struct large_claim *next_claim(const struct disk *d) {
         if (!l->is_of_client && can_go_on(d, l)) return l;
     }
     struct large_claim *l = first_claim(d);
-    return l && can_go_on(d, l) && !large_claim_awaits_replies(d->keyspace) ? l : NULL;
+    return l && can_go_on(d, l) ? l : NULL;
 }
 
 bool large_claims_have_work(const struct disk *d) {
@@ -109,9 +104,7 @@ static void finish(struct large_claim *l) {
 void large_claims_step(struct disk *d) {
     struct large_claim *l = next_claim(d);
     if (l == NULL) return;
-    if (l->at == l->keys.len && l->reserved_bytes < l->reply_bytes)
-        l->reserved_bytes += portion_bytes(d->keyspace);
-    else if (l->at == l->keys.len)
+    if (l->at == l->keys.len)
         finish(l);
     else if (l->claim->bytes > disk_excess_bytes_max(d->keyspace) && overfills(d, bytes_of(l)))
         refuse(l);

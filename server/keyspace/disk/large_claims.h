@@ -20,8 +20,6 @@ size_t large_claims_bytes(const struct disk *d);
 size_t large_claim_client_bytes(const struct disk *d);
 /* The memory to keep free for its reply, which may copy all its values. */
 size_t large_claim_reply_bytes(const struct disk *d);
-/* Whether it waits for clients to read their replies. This works without a disk too. */
-bool large_claim_awaits_replies(const struct keyspace *ks);
 
 /* --- for the folder's owner --- */
 

@@ -49,13 +49,13 @@ enum session_flags {
     SESSION_REDIRECTS = 1u << 28,     /* sent CLIENT CAPA redirect: a replica names its primary to it */
     SESSION_PROXY = 1u << 29,         /* a connection of torc-proxy, which follows failovers by itself */
     SESSION_IMPORTS = 1u << 30, /* sent CLIENT IMPORT-SOURCE ON: in import mode, no key is expired for it */
-    SESSION_COORDINATES = 1u << 31,   /* sent CLIENT CAPA torc-coordinate: may use keys of other shards */
-    SESSION_MAY_HALT = 1ull << 32,    /* sent CLIENT CAPA torc-halt: see server/exec/halt.h */
-    SESSION_HALTED = 1ull << 33,      /* its requests are skipped until it resumes */
-    SESSION_NAMES_NEXT = 1ull << 34,  /* sent CLIENT CAPA torc-name: see server/receipts/receipts.h */
-    SESSION_NAMED = 1ull << 35,       /* its current request has that name */
-    SESSION_HALTS_WAITS = 1ull << 36, /* sent torc-halt with VERB_HALT_WAITS */
-    SESSION_READS_LATE = 1ull << 37,  /* it has sent as much ahead as it may, and still reads no reply */
+    SESSION_COORDINATES = 1u << 31,     /* sent CLIENT CAPA torc-coordinate: may use keys of other shards */
+    SESSION_MAY_HALT = 1ull << 32,      /* sent CLIENT CAPA torc-halt: see server/exec/halt.h */
+    SESSION_HALTED = 1ull << 33,        /* its requests are skipped until it resumes */
+    SESSION_NAMES_NEXT = 1ull << 34,    /* sent CLIENT CAPA torc-name: see server/receipts/receipts.h */
+    SESSION_NAMED = 1ull << 35,         /* its current request has that name */
+    SESSION_HALTS_WAITS = 1ull << 36,   /* sent torc-halt with VERB_HALT_WAITS */
+    SESSION_REPLY_REFUSED = 1ull << 37, /* see session_refuse_reply */
     SESSION_LEFT_IN_HOLD =
         1ull << 38, /* its connection has ended in a brief hold, and its requests still run */
 };
@@ -102,7 +102,7 @@ struct durability_wait; /* server/durability/durability.h */
 struct session {
     uint64_t flags; /* enum session_flags */
     int32_t db_index;
-    uint32_t working_kb;      /* of its replies, as the working memory knows them (working.h) */
+    uint32_t reply_kb;        /* its part of the unsent replies (replies.h) */
     struct database *db;      /* selected; borrowed from the keyspace */
     struct resp_writer reply; /* RESP version and all that is not sent yet */
     size_t unsent_memory;     /* of the chunks that its owner has taken from `reply`, without lent bytes */

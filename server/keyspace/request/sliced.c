@@ -190,15 +190,7 @@ void sliced_advance(struct sliced *s, size_t elements, uint64_t until) {
     s->cycles += clock_cycles() - began;
 }
 
-/* A reply that the working memory cannot take overflows the writer, as if the handler had written it there.
- */
 static bool pass_reply(struct resp_writer *from, struct resp_writer *to) {
-    const struct resp_pool *pool = to->pool;
-    if (pool->may_grow && from->first != from->last &&
-        !pool->may_grow(pool->owner, to, resp_writer_memory(from))) {
-        to->discards = true;
-        return true;
-    }
     if (resp_writer_overflowed(from)) return false;
     if (from->first == from->last)
         resp_raw(to, from->first->bytes, resp_writer_bytes(from));

@@ -25,11 +25,6 @@ bool task_make_room(struct keyspace *ks, struct task *task, size_t more) {
     return true;
 }
 
-enum working_verdict task_admit(struct keyspace *ks, struct task *task, size_t more) {
-    const struct wait *w = task->session->wait;
-    return working_admit(&ks->working, &task->memory, more, w && w->owner == task);
-}
-
 static struct wait *next_ready(struct keyspace *ks) {
     const struct wait *first = wait_first(&ks->tasks);
     if (first == NULL) return NULL;

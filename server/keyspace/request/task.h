@@ -27,9 +27,6 @@ struct task {
 void task_start(struct keyspace *ks, struct task *task, struct session *s);
 /* A task that fits alone must not fail for the memory of later ones. True: these were restarted. */
 bool task_make_room(struct keyspace *ks, struct task *task, size_t more);
-/* working_admit for a step. After WORKING_WAIT the step returns false, and runs again when the verdict has
- * changed. A task that was not started cannot wait. */
-enum working_verdict task_admit(struct keyspace *ks, struct task *task, size_t more);
 /* Runs one step of the task that waits longest; false if no task can go on. */
 bool task_step(struct keyspace *ks);
 

@@ -33,20 +33,3 @@ size_t keyspace_wide_working_room(const struct working_memory *memory) {
     if (ks->borrowed) data += (int64_t)ks->exempt_bytes; /* the values and answers of other shards */
     return keyspace_working_room(memory) + EXPANSION_MAX * (size_t)num_clamp(data, 0, ROOM_MAX);
 }
-
-/* The replies of writes and scripts cannot be refused. Beyond twice the room they count towards maxmemory. */
-void session_set_working_bytes(struct keyspace *ks, struct session *s, size_t bytes) {
-    size_t before = (size_t)s->working_kb << 10;
-    if (bytes <= REPLIES_UNNOTED_BYTES || !session_uses_working_memory(s) || (s->flags & SESSION_CLOSE_NOW))
-        bytes = 0;
-    if (bytes >> 10 == s->working_kb) return;
-    if (bytes > before) {
-        size_t most = 2 * keyspace_working_room(&ks->working), *fresh = &s->reply.pool->fresh_bytes;
-        size_t left = most > ks->working.bytes ? most - ks->working.bytes : 0;
-        size_t more = bytes - before < left ? bytes - before : left;
-        *fresh -= more < *fresh ? more : *fresh; /* or they would be exempt twice */
-        bytes = before + more;
-    }
-    s->working_kb = (uint32_t)(bytes >> 10);
-    working_drain(&ks->working, before, (size_t)s->working_kb << 10);
-}

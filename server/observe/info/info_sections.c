@@ -155,7 +155,7 @@ static void write_memory(struct buf *out, void *module) {
     LINE(out, "mem_fragmentation_ratio:%.2f\r\nmem_fragmentation_bytes:%lld\r\n", r.fragmentation,
          (long long)r.fragmentation_bytes);
     put_u64(out, "mem_not_counted_for_evict", evict_uncounted_bytes(ks));
-    put_u64(out, "working_memory_bytes", ks->working.bytes);
+    put_u64(out, "working_memory_bytes", ks->working.bytes + ks->replies.exempt_bytes);
     put_u64(out, "working_memory_peak_bytes", ks->working.peak_bytes);
     put_u64(out, "working_memory_refusals", ks->working.refusals);
     put_u64(out, "mem_clients_slaves", r.clients_replicas);

@@ -20,6 +20,7 @@
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/borrowed.h"
+#include "server/keyspace/request/replies.h"
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/request/working.h"
 #include "server/script/lib/libraries.h"
@@ -29,8 +30,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define LIBRARY_US   500000             /* time limit for loading a library */
-#define VM_BYTES_MIN ((size_t)16 << 20) /* allowance beyond maxmemory, so a script can still free data */
+#define LIBRARY_US     500000 /* time limit for loading a library */
+#define DATA_EXPANSION 8
+#define VM_BYTES_MIN   ((size_t)16 << 20) /* allowance beyond maxmemory, so a script can still free data */
 #define LOOK_AHEAD_US                                                                                        \
     100000 /* after its trial has failed, a script must find more keys in each such period */
 #define SLICE_US         2000 /* time that a slow script gets in each turn */
@@ -525,10 +527,6 @@ int run_command(lua_State *L, bool raise) {
     }
     if (call.spec->flags & COMMAND_WRITE) r->wrote = true;
     if (call.spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) r->has_effects = true;
-    if (unlikely((call.spec->acl & ACL_SEARCH) || call.spec->route_kind == ROUTE_KIND_SERIES)) {
-        r->has_queried = true;
-        r->read_cursor |= call.spec->id == CMD_FT_CURSOR_READ;
-    }
     struct resp_writer *reply = &r->session.reply;
     reply->limit_mb = reply_limit_mb(r->vm);
     if (unlikely(call.keyspace->borrowed != NULL))
@@ -578,15 +576,24 @@ static size_t memory_max(const struct keyspace *ks) {
     return (size_t)sysconf(_SC_PHYS_PAGES) / 2 * (size_t)sysconf(_SC_PAGESIZE);
 }
 
+/* Values are larger in Lua than in the keyspace, and a reply is copied twice on its way there. */
+static size_t room_for_reads(const struct keyspace *ks) {
+    size_t data =
+        (size_t)ks->account->used < ks->conf.maxmemory ? (size_t)ks->account->used : ks->conf.maxmemory;
+    size_t most = replies_headroom(ks) / 3;
+    return data < most / DATA_EXPANSION ? data * DATA_EXPANSION : most;
+}
+
 static void begin(struct runner *r, struct vm *vm, struct call *call) {
     vm->bytes_max =
         r->parts.keyspace->conf.maxmemory == r->limit_of ? r->bytes_max : memory_max(r->parts.keyspace);
     r->limit_of = r->parts.keyspace->conf.maxmemory;
     r->bytes_max = vm->bytes_max;
+    if (r->limit_of) vm->bytes_max += room_for_reads(r->parts.keyspace);
     r->vm = vm;
     r->call = call;
     r->slow = r->killed = r->wrote = r->has_effects = r->met_readonly = false;
-    r->looks_ahead = r->has_queried = r->read_cursor = false;
+    r->looks_ahead = false;
     r->slot = -1;
     r->due = UINT64_MAX;
     vm_enter(vm);
@@ -765,28 +772,6 @@ static bool prepare_for_rounds(const struct borrowed_keys *borrowed, const struc
            !borrowed->want_all_values(borrowed->owner);
 }
 
-/* Its queries had the wide room, because a write might have followed. If none has, no data is lost by
- * refusing a reply that does not fit the ordinary room. */
-static void limit_query_reply(struct runner *r, struct call *call) {
-    struct keyspace *ks = call->keyspace;
-    struct resp_writer *w = call->reply;
-    if (r->has_effects || r->read_cursor || (call->flags & CALL_IN_EXEC) || trial_has_failed(ks) ||
-        !session_uses_working_memory(call->session))
-        return;
-    size_t bytes = w->chunk_bytes - r->mark.chunk_bytes, *fresh = &w->pool->fresh_bytes;
-    if (bytes <= WORKING_SMALL_BYTES) return;
-    ks->working.bytes += bytes; /* or the reply would look like data */
-    bool fits = working_free_bytes(&ks->working) > 0;
-    ks->working.bytes -= bytes;
-    if (fits) return;
-    resp_truncate(w, r->mark);
-    resp_pool_step(w->pool, UINT32_MAX);
-    *fresh -= bytes < *fresh ? bytes : *fresh;
-    resp_error(w, WORKING_MEMORY_ERROR);
-    exec_count_error(r->parts.exec, w->error_code);
-    ks->working.refusals++;
-}
-
 void run_script(struct runner *r, struct call *call, const struct script_request *q) {
     const char *error = cannot_begin(r, call, q);
     if (error) {
@@ -856,7 +841,6 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     }
     lua_settop(L, VM_SLOTS);
     tidy(r);
-    if (unlikely(r->has_queried) && widened && status == 0) limit_query_reply(r, call);
     if (s->key_share != KEY_SHARE_UNKNOWN) shard_rules_end(&r->rules);
     bool is_undone = owns_trial && !exec_trial_end(r->parts.exec);
     exec_inner_end(&r->inner);

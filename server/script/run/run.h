@@ -78,8 +78,6 @@ struct runner {
     bool wrote;
     bool has_effects;   /* it has written or published */
     uint64_t variables; /* see follow_variables; 0: they need no watching */
-    bool has_queried;   /* by index or by label */
-    bool read_cursor;   /* these rows cannot be read again */
     bool met_readonly;  /* a command was refused because this server is not the primary */
     bool slow;          /* past busy-reply-threshold: other clients get BUSY */
     bool killed, abandoned;

@@ -5,7 +5,7 @@
  * like any other reply. The limit here ends the work on a reply that can never fit, also in a script. */
 #include "server/commands/support/copied.h"
 #include "server/commands/support/help.h"
-#include "server/keyspace/request/working.h"
+#include "server/keyspace/request/replies.h"
 #include "server/types/json/commands/bindings.h"
 #include "server/types/json/commands/support.h"
 #include "server/types/json/document.h"
@@ -38,13 +38,9 @@ struct reading {
     struct json_scratch scratch;
 };
 
-/* Dispatch takes back a client's reply that lacks room, and repeats the read when values have gone to disk.
- */
 static bool may_reply(struct reading *r, size_t more) {
     size_t bytes = resp_writer_bytes(r->call->reply) - r->start.sealed_bytes - r->start.offset + more;
     if (r->error == NULL && bytes > REPLY_BYTES_MAX) r->error = ERR_REPLY;
-    if (bytes > WORKING_SMALL_BYTES && session_uses_working_memory(r->call->session))
-        bytes -= MIN(bytes, r->call->keyspace->working.growth_bytes);
     if (r->error == NULL && !json_has_room(r->call, bytes, &r->room)) r->error = WORKING_MEMORY_ERROR;
     return r->error == NULL;
 }
@@ -82,11 +78,11 @@ static void take_back_reply(struct reading *r) {
     pool->fresh_bytes -= bytes < pool->fresh_bytes ? bytes : pool->fresh_bytes;
 }
 
-/* No value leaves for the buffers of a path. */
+/* Dispatch sees the growth of the reply, but not that of a path's buffers. */
 static bool has_room(void *reading, size_t bytes) {
     struct reading *r = reading;
-    if (may_reply(r, bytes) && !json_has_room(r->call, bytes, &r->room)) r->error = WORKING_MEMORY_ERROR;
-    return r->error == NULL;
+    if (!replies_may_grow(r->call->keyspace, 0, bytes)) r->error = WORKING_MEMORY_ERROR;
+    return may_reply(r, bytes);
 }
 
 static void reading_begin(struct reading *r, struct call *call) {

@@ -5,6 +5,7 @@
 #include "common/base/regex.h"
 #include "server/commands/support/copied.h"
 #include "server/keyspace/reaper.h"
+#include "server/keyspace/request/working.h"
 #include "server/types/json/document_int.h"
 #include "server/types/json/parser.h"
 
@@ -41,7 +42,10 @@ const char *json_search_error(const struct json_search *search) {
 bool json_has_room(const struct call *call, size_t bytes, size_t *room) {
     if (bytes <= WORKING_SMALL_BYTES) return true;
     struct working_memory *memory = &call->keyspace->working;
-    if (*room == 0) *room = call_is_copied(call) ? SIZE_MAX : memory->room(memory);
+    if (*room == 0)
+        *room = call_is_copied(call) ? SIZE_MAX
+                                     : (call->spec->flags & COMMAND_READONLY ? keyspace_wide_working_room
+                                                                             : memory->room)(memory);
     memory->refusals += bytes > *room;
     return bytes <= *room;
 }

@@ -462,23 +462,14 @@ static bool count_begin(struct call *call, struct operands *o, struct count_sink
     return operands_read(call, 2, (size_t)keys, o);
 }
 
-static void count_end(struct call *call, struct operands *o, const struct count_sink *sink, bool had_memory) {
+static void count_end(struct call *call, struct operands *o, const struct count_sink *sink) {
     operands_deinit(o);
-    call->keyspace->working.refusals += !had_memory;
-    if (had_memory)
-        resp_int(call->reply, (int64_t)sink->count);
-    else
-        resp_error(call->reply, WORKING_MEMORY_ERROR);
+    resp_int(call->reply, (int64_t)sink->count);
 }
 
-#define SEEN_MEMBER_BYTES 48 /* in a growing table, besides its text */
-
-/* Counts the different members of many sets, but only those that `within` has, unless that is NULL. Returns
- * false if the working memory cannot hold them. */
-static bool count_distinct(struct call *call, const struct operands *o, const struct entry *within,
+/* Counts the different members of many sets, but only those that `within` has, unless that is NULL. */
+static void count_distinct(struct call *call, const struct operands *o, const struct entry *within,
                            struct count_sink *sink) {
-    size_t bytes = 0, bytes_max = working_free_bytes(&call->keyspace->working);
-    if (bytes_max < WORKING_SMALL_BYTES) bytes_max = WORKING_SMALL_BYTES;
     struct set_rules rules = set_rules_of(call);
     struct entry *seen = set_create(SLICE(""), ENC_TREE, &rules);
     struct set_walk walk;
@@ -489,9 +480,7 @@ static bool count_distinct(struct call *call, const struct operands *o, const st
         for (set_walk_begin(&walk, o->sets[i]); goes_on && set_walk_next(&walk, &g);) {
             uint32_t wanted = within ? set_has_group(within, &g) : whole(&g);
             keep_only(&g, wanted & ~set_has_group(seen, &g));
-            for (size_t k = 0; k < g.count; k++)
-                bytes += g.member[k].len + SEEN_MEMBER_BYTES;
-            goes_on = bytes <= bytes_max && count_more(sink, g.count);
+            goes_on = count_more(sink, g.count);
             if (goes_on && g.count) seen = set_add_group(seen, &g, &rules, &(size_t){0});
         }
     }
@@ -499,7 +488,6 @@ static bool count_distinct(struct call *call, const struct operands *o, const st
         reaper_dispose(call->keyspace->reaper, seen);
     else
         value_free(seen);
-    return bytes <= bytes_max;
 }
 
 #define ESTIMATE_EVERY 4096 /* members, once there were enough to reach the limit */
@@ -535,13 +523,13 @@ static void cmd_sintercard(struct call *call) {
         qsort(o.sets, o.count, sizeof(*o.sets), smaller_first);
         intersect(&o, &sink.sink);
     }
-    count_end(call, &o, &sink, true);
+    count_end(call, &o, &sink);
 }
 
 static void cmd_sunioncard(struct call *call) {
     struct operands o;
     struct count_sink sink;
-    bool approx = false, had_memory = true;
+    bool approx = false;
     if (!count_begin(call, &o, &sink, &approx)) return;
 
     qsort(o.sets, o.count, sizeof(*o.sets), larger_first);
@@ -549,19 +537,18 @@ static void cmd_sunioncard(struct call *call) {
     if (approx) {
         count_more(&sink, estimate_union(&o, sink.limit));
     } else if (o.count > UNION_BY_ASKING_MAX) {
-        had_memory = count_distinct(call, &o, NULL, &sink);
+        count_distinct(call, &o, NULL, &sink);
     } else {
         count_more(&sink, count_of(o.sets[0]));
         for (size_t i = 1; i < o.count && sink.count < sink.limit; i++)
             sift(&(struct question){o.sets[i], o.sets, i, false}, &sink.sink);
     }
-    count_end(call, &o, &sink, had_memory);
+    count_end(call, &o, &sink);
 }
 
 static void cmd_sdiffcard(struct call *call) {
     struct operands o;
     struct count_sink sink, removed = {.limit = SIZE_MAX};
-    bool had_memory = true;
     if (!count_begin(call, &o, &sink, NULL)) return;
 
     if (surely_empty(&o)) {
@@ -569,10 +556,10 @@ static void cmd_sdiffcard(struct call *call) {
     } else if (asking_pays(&o)) {
         ask_others(&o, &sink.sink);
     } else {
-        had_memory = count_distinct(call, &o, o.sets[0], &removed);
+        count_distinct(call, &o, o.sets[0], &removed);
         count_more(&sink, set_count(o.sets[0]) - removed.count);
     }
-    count_end(call, &o, &sink, had_memory);
+    count_end(call, &o, &sink);
 }
 
 const struct command_binding set_algebra_bindings[] = {
