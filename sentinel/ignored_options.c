@@ -148,6 +148,7 @@ static const char *const names[] = {
     "propagation-error-behavior",
     "proto-max-bulk-len",
     "rdb-del-sync-files",
+    "rdb-reader",
     "rdb-save-incremental-fsync",
     "rdb-version",
     "rdb-version-check",

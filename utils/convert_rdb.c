@@ -59,6 +59,13 @@ static int version_for_valkey(struct copy *c, const struct entry *e) {
     return RDB_VERSION_SETS;
 }
 
+static void warn_of_reader(const struct copy *c, const struct entry *e) {
+    bool is_newer = c->out.reader == RDB_FOR_NEWER;
+    printf("[warning] Key '%s' is written for %s. For %s versions, add --reader %s\n",
+           PRINTABLE(entry_key(e)), is_newer ? "Valkey 9.1 and later" : "Redis before 8.8",
+           is_newer ? "earlier" : "later", is_newer ? "older" : "newer");
+}
+
 static void put_key(void *owner, const struct rdb_key *key) {
     struct copy *c = owner;
     const struct entry *e = key->entry;
@@ -89,6 +96,8 @@ static void put_key(void *owner, const struct rdb_key *key) {
     } else if (entry_is_blessed(e) && c->reduced_values++ < REDUCED_SHOWN) {
         printf("[warning] Key '%s' has state that Valkey lacks: its blessing\n", PRINTABLE(entry_key(e)));
     }
+    if (c->conf->reader == RDB_READER_AUTO && rdb_depends_on_reader(e) && c->reduced_values++ < REDUCED_SHOWN)
+        warn_of_reader(c, e);
     uint8_t code = rdb_type_of(e, version);
     rdb_put_byte(&c->out, code);
     rdb_put_string(&c->out, entry_key(e));
@@ -174,6 +183,7 @@ bool convert_rdb_file(const struct convert_rdb *conf, const char *path) {
     mode_t mode = stat(path, &input) == 0 ? input.st_mode & 0666 : 0600; /* as private as the original */
     int fd = open(buf_cstr(&temporary), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, mode);
     struct copy c = {.conf = conf, .version = RDB_VERSION_MIN_WRITTEN, .db_index = -1};
+    c.out.reader = rdb_reader_or(conf->reader, conf->for_valkey ? RDB_FOR_NEWER : RDB_FOR_OLDER);
     c.file = fd < 0 ? NULL : fdopen(fd, "w+");
     bool ok = c.file ? write_copy(&c, path, buf_cstr(&temporary)) : fail_to_write(conf);
     if (c.file) (void)fclose(c.file); /* a complete copy has been synced */

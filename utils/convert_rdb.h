@@ -7,6 +7,7 @@
 struct convert_rdb {
     const char *output;    /* must not exist */
     bool for_valkey;       /* else for Redis; Torc reads both */
+    int reader;            /* as the option rdb-reader */
     bool skip_unsupported; /* leave out what Torc cannot load, instead of failing */
 };
 

@@ -1,5 +1,6 @@
 /* torc-check [--fix] [--describe] [--truncate-to-timestamp SECONDS] FILE
- * torc-check --output COPY [--for redis|valkey] [--skip-unsupported] SNAPSHOT      (convert_rdb.h)
+ * torc-check --output COPY [--for redis|valkey] [--reader older|newer] [--skip-unsupported] SNAPSHOT
+ *      (convert_rdb.h)
  *
  * Verifies, describes and repairs a snapshot (check_rdb.h), or an append-only file: FILE is a manifest, or
  * one part of it. --fix keeps all that is sound: the torn end of the last file is cut off, damage before
@@ -16,6 +17,7 @@
 #include "server/migration/move_log_file.h"
 #include "server/persist/aof/aof_files.h"
 #include "server/persist/aof/aof_reader.h"
+#include "server/rdb/rdb_out.h"
 #include "utils/check_backup.h"
 #include "utils/check_rdb.h"
 #include "utils/convert_rdb.h"
@@ -467,7 +469,7 @@ static void usage(FILE *out, const char *program) {
 }
 
 static const char help[] =
-    "       torc-check --output COPY [--for redis|valkey] [--skip-unsupported] <file.rdb>\n"
+    "       torc-check --output COPY [--for redis|valkey] [--reader KIND] [--skip-unsupported] <file.rdb>\n"
     "       torc-check -v or --version\n"
     "       torc-check -h or --help\n"
     "\n"
@@ -481,6 +483,7 @@ static const char help[] =
     "                     cuts off what was written later (since 1970; needs aof-timestamp-enabled yes)\n"
     "       --output COPY writes a copy of a snapshot, in the lowest version that carries its data\n"
     "       --for SERVER  redis (the default) or valkey: which is to load the copy; Torc loads both\n"
+    "       --reader KIND newer for Redis 8.8, Valkey 9.1 and later (the default for valkey), or older\n"
     "       --skip-unsupported\n"
     "                     leaves out data of unknown modules, and for Valkey arrays\n";
 
@@ -499,7 +502,7 @@ static bool is_snapshot(const char *program, const char *path) {
 int main(int argc, char **argv) {
     struct check c = {0};
     char error[160];
-    const char *path = NULL, *server = NULL;
+    const char *path = NULL, *server = NULL, *reader = NULL;
     struct convert_rdb convert = {0};
     bool wrong = false;
     terminal_protect();
@@ -522,6 +525,8 @@ int main(int argc, char **argv) {
             convert.output = argv[++i];
         else if (strcmp(argv[i], "--for") == 0 && i + 1 < argc)
             server = argv[++i];
+        else if (strcmp(argv[i], "--reader") == 0 && i + 1 < argc)
+            reader = argv[++i];
         else if (strcmp(argv[i], "--skip-unsupported") == 0)
             convert.skip_unsupported = true;
         else if (strcmp(argv[i], "--truncate-to-timestamp") == 0 && i + 1 < argc) {
@@ -538,13 +543,17 @@ int main(int argc, char **argv) {
             path = argv[i];
     }
     wrong |= server && !is_any(server, "redis", "valkey");
-    wrong |= convert.output ? c.fix || c.describe || c.until_s : server || convert.skip_unsupported;
+    wrong |= reader && !is_any(reader, "older", "newer");
+    wrong |= convert.output ? c.fix || c.describe || c.until_s : server || reader || convert.skip_unsupported;
     if (wrong || path == NULL || (c.fix && c.until_s)) {
         usage(stdout, argv[0]);
         fputs(help, stdout);
         return 1;
     }
     convert.for_valkey = server && strcmp(server, "valkey") == 0;
+    convert.reader = reader == NULL                 ? RDB_READER_AUTO
+                     : strcmp(reader, "newer") == 0 ? RDB_FOR_NEWER
+                                                    : RDB_FOR_OLDER;
     if (convert.output) return convert_rdb_file(&convert, path) ? 0 : 1;
     if (check_backup_is_one(path)) {
         if (!c.fix && !c.until_s) return check_backup(path, c.describe) ? 0 : 1;

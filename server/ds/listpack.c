@@ -13,7 +13,7 @@
  *
  * The back length b has 7 bits a byte, the least significant last, the high bit set on all bytes but the
  * first: one byte up to 127, two below 2^14 - 1, three below 2^21 - 1, four below 2^28 - 1, else five. (The
- * minus one is part of the format.)
+ * minus one is part of the format; listpack_convert serves the servers that have dropped it.)
  *
  * Looking for a value decides once whether it is an integer; then an element is passed over by its first
  * byte, its length and its last character before any bytes are compared: names in one collection tend to
@@ -691,4 +691,49 @@ bool listpack_valid(const void *bytes, size_t len, bool deep) {
         p += size;
     }
     return stored_count(bytes) == COUNT_UNKNOWN || stored_count(bytes) == count;
+}
+
+/* --- the two forms --- */
+
+/* The encoded sizes whose back length is 00 FF FF … in the long form, and 7F FF … in the short one. */
+static const uint32_t two_form_sizes[] = {(1u << 14) - 1, (1u << 21) - 1, (1u << 28) - 1};
+
+bool listpack_may_have_two_forms(struct slice bytes) {
+    for (size_t i = 0; i < sizeof(two_form_sizes) / sizeof(*two_form_sizes) && two_form_sizes[i] < bytes.len;
+         i++) {
+        uint8_t head[5];
+        encode_string_head(head, two_form_sizes[i] - sizeof(head));
+        if (kernels.find(bytes.ptr, bytes.len, head, sizeof(head))) return true;
+    }
+    return false;
+}
+
+size_t listpack_convert(void *to, struct slice from, bool to_short) {
+    if (!listpack_valid(from.ptr, from.len, false)) return 0;
+    const uint8_t *p = (const uint8_t *)from.ptr + HEADER_BYTES,
+                  *end = (const uint8_t *)from.ptr + from.len - 1;
+    uint8_t *out = mempcpy(to, from.ptr, HEADER_BYTES);
+    while (p < end) {
+        size_t room = (size_t)(end - p);
+        if (*p == 0xf0 && room < 5) return 0;
+        size_t encoded = encoded_size(p), back = back_size(encoded);
+        if (encoded >= room) return 0;
+        out = mempcpy(out, p, encoded);
+        p += encoded;
+        if (back > 2 && back_size(encoded - 1) < back) {
+            bool is_long = *p == 0;
+            if (p[is_long] != (is_long ? 0xff : 0x7f)) return 0;
+            p += is_long + 1;
+            back -= 2;
+            if (!to_short) *out++ = 0;
+            *out++ = to_short ? 0x7f : 0xff;
+        }
+        if (end - p < (ptrdiff_t)back) return 0;
+        out = mempcpy(out, p, back);
+        p += back;
+    }
+    *out++ = END;
+    size_t bytes = (size_t)(out - (uint8_t *)to);
+    set_bytes(to, (uint32_t)bytes);
+    return bytes;
 }

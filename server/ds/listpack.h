@@ -106,4 +106,18 @@ uint32_t listpack_append_element(void *lp, const void *run);
 /* True if the bytes are a well-formed listpack of exactly `len` bytes; `deep` walks every element. */
 bool listpack_valid(const void *bytes, size_t len, bool deep);
 
+/* --- the two forms ---
+ *
+ * Since Redis 8.8 and Valkey 9.1, the back length of a string of 16,378, 2,097,146 or 268,435,450 bytes is
+ * one byte shorter. Each server skips as many bytes as it would write itself, so no bytes suit both kinds.
+ * All other functions know only the long form. These two accept bytes that were not checked. */
+
+/* False: the listpack, which may be lean, has no such string. */
+bool listpack_may_have_two_forms(struct slice bytes);
+/* Copies a listpack of either form. Returns the copy's bytes, or 0 if the elements cannot be told apart.
+ * Other damage is copied. */
+size_t listpack_convert(void *to, struct slice from, bool to_short);
+#define LISTPACK_TWO_FORMS_MIN       16384 /* each such element takes more bytes */
+#define LISTPACK_CONVERT_ROOM(bytes) ((bytes) + (bytes) / LISTPACK_TWO_FORMS_MIN)
+
 #endif

@@ -8,6 +8,7 @@
 #include "server/persist/persist.h"
 #include "server/rdb/rdb_format.h"
 #include "server/value/rdb_dump.h"
+#include "server/value/rdb_write.h"
 #include "server/value/value_commands.h"
 
 #define ERR_BUSY_KEY "BUSYKEY Target key name already exists."
@@ -26,7 +27,8 @@ static void dump_in_parts(struct call *call, const struct persist *p, const stru
     struct resp_writer parts;
     char digits[NUM_INT64_CHARS_MAX];
     resp_writer_init(&parts, call->reply->pool);
-    dump_export_parts(e, p->conf.rdb_version, p->conf.rdb_compression, append_part, &parts);
+    dump_export_parts(e, p->conf.rdb_version, p->conf.rdb_compression,
+                      rdb_reader_or(p->conf.rdb_reader, RDB_FOR_OLDER), append_part, &parts);
     resp_raw(call->reply, "$", 1);
     resp_raw(call->reply, digits, num_format_uint64(digits, resp_writer_bytes(&parts)));
     resp_raw(call->reply, "\r\n", 2);
@@ -46,7 +48,8 @@ static void cmd_dump(struct call *call) {
         return;
     }
     struct buf payload = {0};
-    dump_export(e, p->conf.rdb_version, p->conf.rdb_compression, &payload);
+    dump_export(e, p->conf.rdb_version, p->conf.rdb_compression,
+                rdb_reader_or(p->conf.rdb_reader, RDB_FOR_OLDER), &payload);
     resp_bulk(call->reply, payload.ptr, payload.len);
     buf_deinit(&payload);
 }
@@ -153,10 +156,23 @@ static void journal_command(void *call, const struct slice *argv, int argc) {
     unit_journal(call, argv, argc);
 }
 
+static void journal_as_commands(struct call *call, const struct entry *e) {
+    struct command_writer w = {.emit = journal_command, .owner = call};
+    COMMAND_PUT(&w, SLICE("UNLINK"), call->argv[1]);
+    value_put_pieces(&w, e);
+    command_put_deadline(&w, entry_deadline(e));
+    command_put_blessing(&w, entry_is_blessed(e));
+    command_writer_deinit(&w);
+}
+
 /* A time to live that counts from now becomes a deadline. A payload that not all replicas can read is written
  * again in the lowest version. Redis and Valkey share no payload format for the deadlines of fields, so those
- * follow as commands. */
+ * follow as commands. A value whose listpacks have two forms is sent as commands altogether. */
 static void journal_restore(struct call *call, const struct restore *r, const struct entry *e) {
+    if (call->keyspace->unit.journaled && rdb_has_two_forms(e)) {
+        journal_as_commands(call, e);
+        return;
+    }
     if (dump_version(call->argv[3]) <= RDB_VERSION_SETS) {
         if (r->ttl && !r->absolute) journal_payload(call, r, call->argv[3]);
         return;

@@ -181,7 +181,8 @@ static void put_heads(struct job *j) {
 
 static void dump_key(const struct job *j, const struct entry *e, struct moving_key *k, struct buf *payload) {
     buf_clear(payload);
-    dump_export(e, *j->owner->parts.rdb_version, *j->owner->parts.compress, payload);
+    dump_export(e, *j->owner->parts.rdb_version, *j->owner->parts.compress,
+                rdb_reader_or(*j->owner->parts.rdb_reader, RDB_FOR_OLDER), payload);
     memcpy(&k->crc, payload->ptr + payload->len - sizeof(k->crc), sizeof(k->crc));
     k->deadline_ms = entry_deadline(e);
 }

@@ -15,7 +15,7 @@
 struct io;
 struct migrate;
 
-/* All borrowed; *rdb_version and *compress are looked at for each dump. */
+/* All borrowed; the options are looked at for each dump. */
 struct migrate_parts {
     struct io *io;
     struct tls_options *tls; /* tls-cluster encrypts it */
@@ -23,6 +23,7 @@ struct migrate_parts {
     struct exec *exec;
     const int *rdb_version;
     const bool *compress;
+    const int *rdb_reader;
 };
 struct migrate *migrate_create(const struct migrate_parts *parts);
 /* The command. */

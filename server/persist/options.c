@@ -1,6 +1,7 @@
 /* The options of persistence. */
 #include "server/persist/persist.h"
 #include "server/rdb/rdb_format.h"
+#include "server/rdb/rdb_out.h"
 #include <limits.h>
 #include <string.h>
 
@@ -10,6 +11,9 @@ static bool dbfilename_is_name(void *owner, const void *value, struct conf_error
     const char *name = *(char *const *)value;
     return (name && !strchr(name, '/')) || conf_fail(err, "dbfilename can't be a path, just a filename");
 }
+
+static const struct conf_choice readers[] = {
+    {"auto", RDB_READER_AUTO}, {"older", RDB_FOR_OLDER}, {"newer", RDB_FOR_NEWER}, {NULL, 0}};
 
 /* Valkey's codecs count as yes: Redis could not read a file that is compressed as a whole. */
 static bool parse_compression(void *value, const struct slice *words, int count, bool in_file, bool first,
@@ -40,6 +44,7 @@ static const struct conf_option options[] = {
     CONF_OPT_BOOL("rdbchecksum", FIELD, rdb_checksum, "yes", .flags = CONF_IMMUTABLE),
     CONF_OPT_BOOL("rdb-save-incremental-fsync", FIELD, sync_early, "yes"),
     CONF_OPT_INT("rdb-version", FIELD, rdb_version, RDB_VERSION_MIN_WRITTEN, RDB_VERSION_MAX, "10"),
+    CONF_OPT_ENUM("rdb-reader", FIELD, rdb_reader, readers, "auto"),
     CONF_OPT_PERCENT("snapshot-buffer-max", FIELD, snapshot_buffer_max, 0, INT64_MAX, "10%"),
     CONF_OPT_INT("rdb-key-save-delay", FIELD, key_save_delay_us, INT_MIN, INT_MAX, "0", .flags = CONF_HIDDEN),
     CONF_OPT_INT("key-load-delay", FIELD, key_load_delay_us, INT_MIN, INT_MAX, "0", .flags = CONF_HIDDEN),

@@ -340,6 +340,7 @@ void persist_snapshot_conf(struct persist *p, struct snapshot_conf *conf) {
                                    .checksum = p->conf.rdb_checksum,
                                    .sync_early = p->conf.sync_early,
                                    .version = p->conf.rdb_version,
+                                   .reader = rdb_reader_or(p->conf.rdb_reader, RDB_FOR_OLDER),
                                    .queue_bytes = (size_t)persist_buffer_max(p) / 4,
                                    .key_delay_us = &p->conf.key_save_delay_us};
     if (p->tell_point) p->tell_point(p->stream, &conf->point);
@@ -528,8 +529,13 @@ bool persist_start(struct persist *p, struct exec *exec) {
     exec_add_hook(exec, &(struct exec_hook){HOOK_SNAPSHOT_FAILING, p, is_failing, .admit = check_failing});
     exec_add_hook(exec,
                   &(struct exec_hook){HOOK_SNAPSHOT_BACKPRESSURE, p, has_backpressure, .admit = hold_writes});
-    const struct migrate_parts parts = {
-        p->io, p->tls, p->keyspace, exec, &p->conf.rdb_version, &p->conf.rdb_compression};
+    const struct migrate_parts parts = {p->io,
+                                        p->tls,
+                                        p->keyspace,
+                                        exec,
+                                        &p->conf.rdb_version,
+                                        &p->conf.rdb_compression,
+                                        &p->conf.rdb_reader};
     p->migrate = migrate_create(&parts);
     p->keyspace->flushed = on_flushed;
     p->keyspace->flushed_owner = p;

@@ -27,6 +27,7 @@ struct snapshot_conf;
 struct persist_conf {
     bool rdb_compression, rdb_checksum, stop_writes_on_error, sync_early;
     int rdb_version; /* the lowest that is written */
+    int rdb_reader;  /* see rdb_reader_or */
     int key_save_delay_us, key_load_delay_us;
     char *dbfilename;
     struct conf_save save;

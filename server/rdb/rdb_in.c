@@ -4,6 +4,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/kernels/lzf.h"
+#include "server/ds/listpack.h"
 #include "server/rdb/rdb_format.h"
 #include <math.h>
 #include <stdarg.h>
@@ -223,6 +224,17 @@ bool rdb_get_text(struct rdb_in *in, struct rdb_text *text) {
     case RDB_LZF: return text_of_lzf(in, text);
     default: return rdb_fail(in, "unknown string encoding %d", (int)len);
     }
+}
+
+bool rdb_get_listpack(struct rdb_in *in, struct rdb_text *text) {
+    if (!rdb_get_text(in, text)) return false;
+    if (likely(!listpack_may_have_two_forms(text->s))) return true;
+    struct rdb_text copy = {0};
+    if (!make_room(in, &copy, LISTPACK_CONVERT_ROOM(text->s.len))) return false;
+    copy.s = (struct slice){copy.room, listpack_convert(copy.room, text->s, false)};
+    rdb_text_deinit(text);
+    *text = copy;
+    return true;
 }
 
 /* --- skipping --- */

@@ -82,6 +82,8 @@ struct rdb_text_head {
 bool rdb_get_text_head(struct rdb_in *in, struct rdb_text_head *out); /* an integer is left, with length 0 */
 /* Valid until the window goes or the text is used again. */
 bool rdb_get_text(struct rdb_in *in, struct rdb_text *text);
+/* The same for a listpack of either form, which gets the long one. The caller must still validate it. */
+bool rdb_get_listpack(struct rdb_in *in, struct rdb_text *text);
 bool rdb_skip(struct rdb_in *in, uint64_t bytes);
 bool rdb_skip_lengths(struct rdb_in *in, unsigned count);
 bool rdb_skip_text(struct rdb_in *in); /* without decompressing it */

@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/kernels/lzf.h"
+#include "server/ds/listpack.h"
 #include "server/ds/pace.h"
 #include "server/rdb/rdb_format.h"
 
@@ -112,6 +113,16 @@ void rdb_put_string(struct rdb_out *out, struct slice s) {
     buf_reserve(&out->bytes, LENGTH_BYTES_MAX + s.len);
     rdb_put_string_head(out, s.len, s.len <= RDB_COMPRESS_MAX);
     buf_append_slice(&out->bytes, s);
+}
+
+void rdb_put_listpack(struct rdb_out *out, struct slice listpack) {
+    if (out->reader != RDB_FOR_NEWER || !listpack_may_have_two_forms(listpack)) {
+        rdb_put_string(out, listpack);
+        return;
+    }
+    char *shorter = mem_alloc(listpack.len);
+    rdb_put_string(out, (struct slice){shorter, listpack_convert(shorter, listpack, true)});
+    mem_free(shorter);
 }
 
 void rdb_put_int_string(struct rdb_out *out, int64_t value) {

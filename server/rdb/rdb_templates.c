@@ -32,7 +32,7 @@ static bool read_counted(struct rdb_in *in, struct rdb_text *text, struct buf *n
 
 static bool read_packed(struct rdb_in *in, struct rdb_text *text, struct buf *names) {
     char digits[LISTPACK_INT_CHARS];
-    if (!rdb_get_text(in, text)) return false;
+    if (!rdb_get_listpack(in, text)) return false;
     const void *lp = text->s.ptr;
     if (!listpack_valid(lp, text->s.len, true))
         return rdb_fail(in, "the fields of a hash template are damaged");

@@ -40,6 +40,8 @@ static bool parse_capability(struct replica *replica, struct slice name) {
     if (slice_is(name, "uses")) replica->capa_uses = true;
     if (slice_is(name, "catch-up")) replica->capa_catch_up = true;
     if (slice_is(name, "site-catch-up")) replica->capa_site_catch_up = true;
+    /* All of Redis 8 sends this, and none its version. So it is taken for a current one. */
+    if (slice_is(name, "rdb-channel-repl")) replica->is_newer_reader = true;
     return true; /* unknown capabilities are ignored */
 }
 
@@ -50,6 +52,8 @@ static bool parse_version(struct replica *replica, struct slice version) {
     replica->sent_version = true;
     replica->reads_valkey_format =
         dot && num_parse_int64(version.ptr, (size_t)(dot - version.ptr), &major) && major >= 9;
+    replica->is_newer_reader =
+        replica->reads_valkey_format && !(version.len >= 3 && memcmp(version.ptr, "9.0", 3) == 0);
     return true;
 }
 

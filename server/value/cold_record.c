@@ -49,6 +49,7 @@ void cold_record_encode(const struct entry *e, struct rdb_out *out) {
     must(!entry_is_cold(e) && entry_key_len(e) <= COLD_KEY_BYTES_MAX);
     rdb_out_clear(out);
     out->unmarked = true;
+    out->reader = RDB_FOR_SELF;
     buf_append(&out->bytes, &h, sizeof(h));
     buf_append_slice(&out->bytes, entry_key(e));
     if (h.is_rdb) {

@@ -13,8 +13,9 @@
 #define PART_BYTES    ((size_t)16 << 10)
 #define STEP_ELEMENTS 32
 
-static void write_payload(const struct entry *e, uint8_t code, int version, bool compress, struct buf *to) {
-    struct rdb_out out = {.unmarked = !compress};
+static void write_payload(const struct entry *e, uint8_t code, int version, bool compress,
+                          enum rdb_reader_kind reader, struct buf *to) {
+    struct rdb_out out = {.unmarked = !compress, .reader = reader};
     size_t start = to->len;
     rdb_put_byte(&out, code);
     rdb_put_value(&out, e, code);
@@ -27,11 +28,13 @@ static void write_payload(const struct entry *e, uint8_t code, int version, bool
 
 void dump_write(const struct entry *e, int version, bool compress, struct buf *to) {
     version = rdb_version_for(e, version);
-    write_payload(e, rdb_type_of(e, version), version, compress, to);
+    write_payload(e, rdb_type_of(e, version), version, compress, RDB_FOR_OLDER, to);
 }
 
-void dump_export(const struct entry *e, int version, bool compress, struct buf *to) {
-    dump_write(e, value_traits(e) & TRAIT_BIT(TRAIT_VALKEY_81) ? RDB_VERSION_VALKEY : version, compress, to);
+void dump_export(const struct entry *e, int version, bool compress, enum rdb_reader_kind reader,
+                 struct buf *to) {
+    version = rdb_version_for(e, value_traits(e) & TRAIT_BIT(TRAIT_VALKEY_81) ? RDB_VERSION_VALKEY : version);
+    write_payload(e, rdb_type_of(e, version), version, compress, reader, to);
 }
 
 struct parts {
@@ -63,11 +66,11 @@ static void put_piece(void *parts, const void *piece) {
 }
 
 /* A collection is visited in one call, which is its fastest order. */
-void dump_export_parts(const struct entry *e, int version, bool compress,
+void dump_export_parts(const struct entry *e, int version, bool compress, enum rdb_reader_kind reader,
                        void (*emit)(void *arg, struct slice part), void *arg) {
     const struct type_table *type = type_of(e);
     struct value_head head = value_head_of(e);
-    struct rdb_out out = {.unmarked = !compress};
+    struct rdb_out out = {.unmarked = !compress, .reader = reader};
     version = rdb_version_for(e, version);
     struct parts p = {{&out, &head, rdb_type_of(e, version)}, .emit = emit, .arg = arg};
     rdb_put_byte(&out, p.writer.code);
@@ -92,7 +95,7 @@ void dump_write_without_deadlines(const struct entry *e, struct buf *to) {
     if (head.traits & TRAIT_BIT(TRAIT_ELEMENT_DEADLINES))
         head.traits &= ~(TRAIT_BIT(TRAIT_ELEMENT_DEADLINES) | TRAIT_BIT(TRAIT_RDB_12));
     int version = rdb_version_of_traits(head.traits, RDB_VERSION_MIN_WRITTEN);
-    write_payload(e, head.type->rdb->code(&head, version), version, false, to);
+    write_payload(e, head.type->rdb->code(&head, version), version, false, RDB_FOR_OLDER, to);
 }
 
 int dump_version(struct slice payload) {

@@ -5,14 +5,16 @@
 #define TORC_VALUE_RDB_DUMP_H
 
 #include "common/base/buf.h"
+#include "server/rdb/rdb_out.h"
 #include "server/value/value.h"
 
 /* Appends the value, in the lowest version from `version` on that holds it. */
 void dump_write(const struct entry *e, int version, bool compress, struct buf *to);
 /* The same for other products too: a type that only Valkey has comes in Valkey's format. */
-void dump_export(const struct entry *e, int version, bool compress, struct buf *to);
+void dump_export(const struct entry *e, int version, bool compress, enum rdb_reader_kind reader,
+                 struct buf *to);
 /* dump_export with yield points, for a value of Redis's core types. `emit` gets the payload in parts. */
-void dump_export_parts(const struct entry *e, int version, bool compress,
+void dump_export_parts(const struct entry *e, int version, bool compress, enum rdb_reader_kind reader,
                        void (*emit)(void *arg, struct slice part), void *arg);
 /* dump_write in the lowest version, without the deadlines of its elements. */
 void dump_write_without_deadlines(const struct entry *e, struct buf *to);

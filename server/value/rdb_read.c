@@ -132,7 +132,8 @@ enum rdb_status rdb_read_elements(struct rdb_value *v, const struct rdb_elements
 
 enum rdb_status rdb_read_blob(struct rdb_value *v, const struct rdb_blob_form *form, struct rdb_in *in) {
     const uint8_t *start = in->at;
-    if ((form->deadlines_valid && !rdb_get_u64(in, &v->earliest)) || !rdb_get_text(in, &v->text))
+    if ((form->deadlines_valid && !rdb_get_u64(in, &v->earliest)) ||
+        !(form->form == BLOB_LISTPACK ? rdb_get_listpack : rdb_get_text)(in, &v->text))
         return rdb_in_rewind(in, start);
     return rdb_blob_read(&v->build, v->rules, form, v->key, v->text.s, in, &v->entry);
 }

@@ -1,6 +1,7 @@
 /* A small value is written at once; any other as its head, its pieces and its tail (see rdb_write.h). A
  * snapshot calls the same three functions of the type for a value that it walks. */
 #include "server/value/rdb_write.h"
+#include "common/base/panic.h"
 #include "server/ds/listpack.h"
 #include "server/rdb/rdb_format.h"
 
@@ -14,8 +15,34 @@ int rdb_version_of_traits(unsigned traits, int version) {
     return needed > version ? needed : version;
 }
 
+static bool payload_has_two_forms(const struct entry *e) {
+    return entry_encoding(e) == ENC_LISTPACK && unlikely(entry_payload_size(e) >= LISTPACK_TWO_FORMS_MIN) &&
+           listpack_may_have_two_forms((struct slice){entry_payload(e), entry_payload_size(e)});
+}
+
+struct piece_search {
+    bool (*matches)(const void *piece);
+    bool is_found;
+};
+
+static void search_piece(void *search, const void *piece) {
+    struct piece_search *s = search;
+    s->is_found = s->is_found || s->matches(piece);
+}
+
+bool rdb_depends_on_reader(const struct entry *e) {
+    struct piece_search search = {type_of(e)->rdb->depends_on_reader, false};
+    if (search.matches) value_each_piece(e, search_piece, &search);
+    return search.is_found;
+}
+
+bool rdb_has_two_forms(const struct entry *e) {
+    return payload_has_two_forms(e) || rdb_depends_on_reader(e);
+}
+
 uint8_t rdb_type_of(const struct entry *e, int version) {
     struct value_head head = value_head_of(e);
+    if (payload_has_two_forms(e)) head.encoding = ENC_TREE; /* all servers read single elements */
     return head.type->rdb->code(&head, version);
 }
 

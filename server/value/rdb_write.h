@@ -15,6 +15,11 @@ uint8_t rdb_type_of(const struct entry *e, int version);
 /* The value behind that code. */
 void rdb_put_value(struct rdb_out *out, const struct entry *e, uint8_t code);
 
+/* Whether the value has a listpack that servers write in different forms (server/ds/listpack.h). */
+bool rdb_has_two_forms(const struct entry *e);
+/* Whether that listpack is also written as such, so that only the servers of rdb_out.reader can load it. */
+bool rdb_depends_on_reader(const struct entry *e);
+
 /* The same in steps. Zero-initialised before each value. */
 struct rdb_progress {
     struct value_head head;

@@ -147,6 +147,8 @@ struct rdb_ops {
     void (*put_head)(const struct rdb_writer *w);
     void (*put_piece)(const struct rdb_writer *w, const void *piece);
     void (*put_tail)(const struct rdb_writer *w); /* optional */
+    /* Optional: whether the piece has a listpack of which no form suits all readers (rdb_out.h). */
+    bool (*depends_on_reader)(const void *piece);
     /* See rdb_value_step. The input is hostile. */
     enum rdb_status (*read_step)(struct rdb_value *v, struct rdb_in *in, size_t budget);
     void (*read_drop)(struct rdb_value *v); /* frees v->state, if the reader uses it */

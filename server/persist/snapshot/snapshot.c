@@ -111,7 +111,7 @@ static void enqueue_main(struct snapshot *s) {
 }
 
 static struct rdb_out empty_out(const struct snapshot *s) {
-    return (struct rdb_out){.unmarked = !s->conf.compress};
+    return (struct rdb_out){.unmarked = !s->conf.compress, .reader = s->conf.reader};
 }
 
 /* With room for a whole chunk: growing up to it would copy each twice, and touch fresh pages for each. */

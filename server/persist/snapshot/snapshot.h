@@ -12,6 +12,7 @@
 #include "server/keyspace/keyspace.h"
 #include "server/persist/files/origin.h"
 #include "server/persist/files/stream_point.h"
+#include "server/rdb/rdb_out.h"
 
 struct io;
 struct logger;
@@ -48,6 +49,7 @@ struct snapshot_conf {
     bool compress, checksum, sync_early;
     bool aof_base; /* of the append-only file: lasts through FLUSHALL, and the folder is made if need be */
     int version;   /* the lowest that is written */
+    enum rdb_reader_kind reader;
     size_t queue_bytes;      /* the walk rests while more than this waits for the disk; 0: as is usual */
     const int *key_delay_us; /* borrowed; for tests: a rest after each key, or NULL */
 };

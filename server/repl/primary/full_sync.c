@@ -68,6 +68,12 @@ static bool needs_valkey_format(const struct replica *replica) {
     return replica->reads_valkey_format && !replica->capa_frames;
 }
 
+static enum rdb_reader_kind reader_of(const struct full_sync *f, const struct replica *replica) {
+    if (replica->capa_frames || replica->is_tool) return RDB_FOR_OLDER;
+    return rdb_reader_or(f->parts.persist->conf.rdb_reader,
+                         replica->is_newer_reader ? RDB_FOR_NEWER : RDB_FOR_OLDER);
+}
+
 static void write_to(const struct replica *replica, const char *bytes, size_t len) {
     resp_raw(replica_output(replica), bytes, len);
     session_output_pending(replica->session);
@@ -249,6 +255,8 @@ static void length_known(void *owner, int64_t bytes) {
 
 struct format {
     bool streamed, valkey;
+    bool has_reader; /* the first replica that is enrolled decides */
+    enum rdb_reader_kind reader;
     const struct snapshot_part *part; /* of its only replica, or NULL */
     enum catch_up_state catch_up;     /* of its replicas: CATCH_UP_NO or CATCH_UP_READY */
 };
@@ -278,13 +286,16 @@ static struct format choose_format(const struct full_sync *f) {
 /* Adds a waiting replica to this full sync, if it accepts the format. All of them start at the same
  * offset. */
 static void enrol(struct full_sync *f, struct replica *replica, void *arg) {
-    const struct format *format = arg;
+    struct format *format = arg;
     bool streamed = format->streamed;
     const struct repl_stream *stream = f->parts.stream;
     char line[128];
     int len = 0;
     if (accepts_diskless(replica) != streamed || needs_valkey_format(replica) != format->valkey) return;
     if (replica->catch_up != format->catch_up || replica->part != format->part) return;
+    if (format->has_reader && reader_of(f, replica) != format->reader) return;
+    format->has_reader = true;
+    format->reader = reader_of(f, replica);
     if (replica->catch_up) write_to(replica, "+DIFFERENCE\r\n", 13);
     replica->state = REPLICA_SYNCING;
     replica->sent = stream->applied;
@@ -323,6 +334,7 @@ static void begin(struct full_sync *f) {
     persist_hold(parts->persist, PERSIST_SYNC, true);
     parts->persist->sending = true;
     if (format.valkey) conf.version = RDB_VERSION_VALKEY;
+    conf.reader = format.reader;
     if (format.streamed) {
         conf.target = &f->target;
         conf.part = format.part;

@@ -49,6 +49,7 @@ struct replica {
     bool capa_eof, used_psync, capa_psync2, capa_frames; /* used_psync: it sent PSYNC, not SYNC */
     bool sent_version;                                   /* Valkey 8 and later do; Redis does not */
     bool reads_valkey_format;                            /* it has announced Valkey 9 or later */
+    bool is_newer_reader;                                /* by its handshake, it needs RDB_FOR_NEWER */
     bool snapshot_only; /* redis-cli --rdb: it is disconnected after the snapshot */
     bool functions_only, capa_catch_up;
     bool capa_site_catch_up; /* between sites, it takes a catch-up of any size */

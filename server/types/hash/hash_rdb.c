@@ -153,7 +153,7 @@ static bool read_template_pack(struct rdb_value *v, struct rdb_in *in) {
     bool has_names = v->type == RDB_HASH_TEMPLATE_PACK;
     uint64_t count = 0;
     int64_t id;
-    if ((has_names && !rdb_templates_read_own(&v->templates, in, &count)) || !rdb_get_text(in, &v->text))
+    if ((has_names && !rdb_templates_read_own(&v->templates, in, &count)) || !rdb_get_listpack(in, &v->text))
         return false;
     const void *lp = v->text.s.ptr;
     uint32_t at = listpack_valid(lp, v->text.s.len, true) ? listpack_first(lp) : 0;

@@ -94,9 +94,19 @@ static void put_piece(const struct rdb_writer *w, const void *piece) {
     } else {
         void *temp;
         const void *lp = pack_borrow(p->pack, &temp);
-        rdb_put_string(w->out, (struct slice){lp, listpack_bytes(lp)});
+        rdb_put_listpack(w->out, (struct slice){lp, listpack_bytes(lp)});
         pack_return(p->pack, &temp);
     }
+}
+
+static bool depends_on_reader(const void *piece) {
+    const struct pack *pack = ((const struct list_piece *)piece)->pack;
+    if (pack == NULL || pack_is_plain(pack) || pack_bytes(pack) < LISTPACK_TWO_FORMS_MIN) return false;
+    void *temp;
+    const void *lp = pack_borrow(pack, &temp);
+    bool depends = listpack_may_have_two_forms((struct slice){lp, listpack_bytes(lp)});
+    pack_return(pack, &temp);
+    return depends;
 }
 
 static size_t add_held(struct rdb_build *b) {
@@ -118,8 +128,10 @@ static bool read_node(struct rdb_value *v, struct rdb_in *in) {
     struct rdb_build *b = &v->build;
     bool old = v->type == RDB_LIST_QUICKLIST;
     uint64_t container = RDB_NODE_PACKED;
-    if ((!old && !rdb_get_length(in, &container)) || !rdb_get_text(in, &v->text)) return false;
-    if (container == RDB_NODE_PACKED && !old && b->entry == NULL) {
+    if (!old && !rdb_get_length(in, &container)) return false;
+    bool is_listpack = container == RDB_NODE_PACKED && !old;
+    if (!(is_listpack ? rdb_get_listpack : rdb_get_text)(in, &v->text)) return false;
+    if (is_listpack && b->entry == NULL) {
         struct list_rules rules = list_rules_from(b->rules);
         b->entry = list_create_from(b->key, v->text.s, &rules);
         if (b->entry) return true;
@@ -157,6 +169,7 @@ static const struct rdb_ops list_rdb = {
     .code = rdb_code,
     .put_head = rdb_put_count,
     .put_piece = put_piece,
+    .depends_on_reader = depends_on_reader,
     .read_step = read_step,
 };
 

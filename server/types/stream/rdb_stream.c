@@ -34,7 +34,7 @@ static uint8_t rdb_code(const struct value_head *head, int version) {
 void rdb_put_stream_node(struct rdb_out *out, struct stream_id id, struct slice listpack) {
     rdb_put_length(out, 16); /* the id is a string of sixteen bytes */
     put_raw_id(out, id);
-    rdb_put_string(out, listpack);
+    rdb_put_listpack(out, listpack);
 }
 
 static void put_consumer(struct rdb_out *out, const struct stream_consumer *c, uint8_t type) {
@@ -80,11 +80,15 @@ static void put_consumers(struct rdb_out *out, const struct stream_group *g, uin
         if (c != unnamed) put_consumer(out, c, type);
 }
 
-static void put_group(struct rdb_out *out, const struct stream_group *g, uint8_t type) {
+/* Redis 8.10 refuses a group that has read more entries than were added. Torc's replicas get the exact
+ * number, because digests include it. */
+static void put_group(struct rdb_out *out, const struct stream_group *g, uint64_t entries_added,
+                      uint8_t type) {
+    bool caps = out->reader == RDB_FOR_NEWER && g->entries_read > (int64_t)entries_added;
     struct id_cursor at;
     rdb_put_string(out, stream_group_name(g));
     put_id(out, g->last_id);
-    rdb_put_length(out, (uint64_t)g->entries_read);
+    rdb_put_length(out, caps ? entries_added : (uint64_t)g->entries_read);
     rdb_put_length(out, g->pending.count);
     for (bool more = id_cursor_seek(&at, &g->pending, STREAM_ID_MIN); more; more = id_cursor_next(&at)) {
         const struct stream_nack *nack = at.value;
@@ -130,16 +134,32 @@ void rdb_put_stream_head(struct rdb_out *out, const struct stream_head *head) {
     rdb_put_length(out, head->groups);
 }
 
+static void put_head(const struct rdb_writer *w) {
+    if (w->head->count == 0) rdb_put_count(w); /* otherwise put_node does */
+}
+
+/* A trim can leave the first node, and no other, with only deleted entries. Redis 8.8 refuses such a node. */
+static void put_node(const struct rdb_writer *w, const struct stream_piece *p) {
+    bool is_left_out = p->is_first && stream_node_live(p->node.ptr) == 0 && w->out->reader != RDB_FOR_SELF;
+    must_slow(p->is_first || stream_node_live(p->node.ptr) > 0);
+    if (p->is_first) rdb_put_length(w->out, w->head->count - is_left_out);
+    if (!is_left_out) rdb_put_stream_node(w->out, p->id, p->node);
+}
+
+static bool depends_on_reader(const void *piece) {
+    return listpack_may_have_two_forms(((const struct stream_piece *)piece)->node);
+}
+
 static void put_piece(const struct rdb_writer *w, const void *piece) {
     const struct stream_piece *p = piece;
     if (p->group)
-        put_group(w->out, p->group, w->code);
+        put_group(w->out, p->group, p->entries_added, w->code);
     else if (p->idmp)
         put_idmp(w->out, p->idmp, w->code);
     else if (p->head)
         rdb_put_stream_head(w->out, p->head);
     else
-        rdb_put_stream_node(w->out, p->id, p->node);
+        put_node(w, p);
 }
 
 /* --- reading --- */
@@ -218,11 +238,12 @@ static bool get_node(struct rdb_stream *r, struct rdb_in *in, struct rdb_text *t
     if (!rdb_get_length(in, &id_len)) return false;
     if (id_len != 16)
         return rdb_fail(in, "the id of a stream's node has %llu bytes", (unsigned long long)id_len);
-    if (!get_raw_id(in, &id) || !rdb_get_text(in, text)) return false;
+    if (!get_raw_id(in, &id) || !rdb_get_listpack(in, text)) return false;
     int64_t live, deleted;
     if (!stream_node_check(text->s.ptr, text->s.len, id, &live, &deleted))
         return rdb_fail(in, "Stream listpack integrity check failed");
-    if (!ascends(r, id)) return live ? rdb_fail(in, "the nodes of the stream do not ascend") : true;
+    if (live == 0 && s->nodes.count) return true; /* see put_node */
+    if (!ascends(r, id)) return rdb_fail(in, "the nodes of the stream do not ascend");
     if (live) r->last = last_entry(text->s.ptr, id);
     void *lp = copy_node(r, text->s, live, deleted);
     if (lp == NULL) return rdb_refuse(in, RDB_UNREADABLE, "no memory for %zu bytes", text->s.len);
@@ -492,8 +513,9 @@ const struct rdb_ops stream_rdb = {
     .codes = RDB_CODE_BIT(RDB_STREAM) | RDB_CODE_BIT(RDB_STREAM_2) | RDB_CODE_BIT(RDB_STREAM_3) |
              RDB_CODE_BIT(RDB_STREAM_4) | RDB_CODE_BIT(RDB_STREAM_5),
     .code = rdb_code,
-    .put_head = rdb_put_count,
+    .put_head = put_head,
     .put_piece = put_piece,
+    .depends_on_reader = depends_on_reader,
     .read_step = read_step,
     .read_drop = read_drop,
     .lost_in_valkey =

@@ -5,6 +5,7 @@
 #include "server/types/stream/stream_group.h"
 #include "common/base/panic.h"
 #include "common/base/slab.h"
+#include "common/base/version.h"
 #include "server/value/value_undo.h"
 
 /* --- how far --- */
@@ -34,12 +35,17 @@ static bool is_before_first(const struct stream *s, const struct stream_group *g
     return stream_id_less(g->last_id, s->first_id);
 }
 
+bool stream_group_needs_cap(const struct stream *s, const struct stream_group *g) {
+    return g->entries_read > (int64_t)s->entries_added && version_announces_at_least(8, 10);
+}
+
 void stream_group_advance(const struct stream *s, struct stream_group *g, struct stream_id id) {
     if (g->entries_read != STREAM_READ_UNKNOWN && !is_before_first(s, g) &&
         !may_have_gaps_after(s, g->last_id))
         g->entries_read = (int64_t)((uint64_t)g->entries_read + 1); /* Redis goes round, too */
     else if (s->entries_added)
         g->entries_read = stream_count_up_to(s, id);
+    if (stream_group_needs_cap(s, g)) g->entries_read = (int64_t)s->entries_added;
     g->last_id = id;
 }
 

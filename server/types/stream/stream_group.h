@@ -80,6 +80,8 @@ void stream_group_copy(const struct stream_group *g, struct stream *to);
 /* How many entries, of all that were ever added, came up to `id`; STREAM_READ_UNKNOWN where deletions make it
  * unknowable. */
 int64_t stream_count_up_to(const struct stream *s, struct stream_id id);
+/* Whether it has read more entries than were added, which the announced version does not allow. */
+bool stream_group_needs_cap(const struct stream *s, const struct stream_group *g);
 /* The group was given the entry of that id, which comes after last_id. */
 void stream_group_advance(const struct stream *s, struct stream_group *g, struct stream_id id);
 /* How many entries the group has still to be given; false if that is not known. */

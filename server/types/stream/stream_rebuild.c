@@ -21,7 +21,7 @@ static struct slice id_text(char text[ID_CHARS], struct stream_id id) {
 void stream_rebuild_begin(struct command_writer *w, const struct entry *e) {
     struct stream empty = *stream_of(e);
     empty.nodes = (struct id_tree){0};
-    empty.length = empty.entries_added = 0;
+    empty.length = 0; /* entries_added stays: Redis 8.10 refuses groups that have read more */
     empty.last_id = empty.first_id = empty.max_deleted_id = STREAM_ID_MIN;
     struct entry *shell = stream_entry_create(w->key, ENTRY_NO_DEADLINE, &empty);
     command_put_restore(w, shell, RDB_VERSION_SETS);

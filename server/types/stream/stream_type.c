@@ -45,17 +45,20 @@ static uint64_t pieces(const struct entry *e, uint64_t cursor, size_t elements, 
                        void *arg) {
     const struct stream *s = stream_of(e);
     const struct stream_head head = stream_head_of(s);
+    bool is_first = true;
     struct id_cursor at;
     struct name_cursor groups;
     for (bool more = id_cursor_seek(&at, &s->nodes, STREAM_ID_MIN); more; more = id_cursor_next(&at)) {
         void *lp;
         memcpy(&lp, at.value, sizeof(lp));
-        visit(arg, &(struct stream_piece){.id = at.id, .node = {lp, listpack_bytes(lp)}});
+        visit(arg,
+              &(struct stream_piece){.id = at.id, .node = {lp, listpack_bytes(lp)}, .is_first = is_first});
+        is_first = false;
     }
     visit(arg, &(struct stream_piece){.head = &head});
     name_cursor_begin(&groups, &s->groups);
     for (const struct stream_group *g; (g = name_cursor_next(&groups)) != NULL;)
-        visit(arg, &(struct stream_piece){.group = g});
+        visit(arg, &(struct stream_piece){.group = g, .entries_added = head.entries_added});
     if (e->flags & ENTRY_STREAM_FLAGS) visit_idmp(s->idmp, visit, arg);
     return 0;
 }

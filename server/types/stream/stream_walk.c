@@ -96,7 +96,7 @@ void stream_walk_tell_group(struct stream_walk *w, const struct stream_group *g)
     for (size_t i = 0; i < w->head.groups; i++) {
         if (w->groups[i] != g) continue;
         w->groups[i] = NULL;
-        w->tell(w->arg, &(struct stream_piece){.group = g});
+        w->tell(w->arg, &(struct stream_piece){.group = g, .entries_added = w->head.entries_added});
     }
 }
 
@@ -105,7 +105,7 @@ void stream_walk_tell_group(struct stream_walk *w, const struct stream_group *g)
 static void step_node(struct stream_walk *w) {
     struct stream_walk_node *node = &w->nodes[w->at++];
     struct slice bytes = {node->listpack, listpack_bytes(node->listpack)};
-    w->tell(w->arg, &(struct stream_piece){.id = node->id, .node = bytes});
+    w->tell(w->arg, &(struct stream_piece){.id = node->id, .node = bytes, .is_first = node == w->nodes});
     if (node->kept) slab_free(node->listpack, node->room);
 }
 

@@ -33,8 +33,10 @@ static inline struct stream_head stream_head_of(const struct stream *s) {
 struct stream_piece {
     struct stream_id id;
     struct slice node;
+    bool is_first; /* of the nodes */
     const struct stream_head *head;
     const struct stream_group *group;
+    uint64_t entries_added; /* of that group's stream */
     const struct stream_idmp_part *idmp;
 };
 /* Visits the entries of a piece that is a node, except the deleted ones. */

@@ -504,11 +504,54 @@ static void test_short_and_wrong_frames(void **state) {
     assert_false(listpack_valid(lp, 7, true));
 }
 
+/* Converts into an allocation of the promised size. */
+static struct slice converted(struct slice from, bool to_short) {
+    char *to = malloc(LISTPACK_CONVERT_ROOM(from.len));
+    return (struct slice){to, listpack_convert(to, from, to_short)};
+}
+
+/* Cuts the listpack at each of its last bytes, which are those of a long element. */
+static void expect_cuts_refused(char *lp) {
+    uint32_t whole = listpack_bytes(lp);
+    for (uint32_t bytes = whole - 1; bytes > whole - 8; bytes--) {
+        memcpy(lp, &bytes, sizeof(bytes));
+        lp[bytes - 1] = (char)0xff;
+        struct slice copy = converted((struct slice){lp, bytes}, false);
+        assert_int_equal(copy.len, 0);
+        free((char *)copy.ptr);
+    }
+}
+
+static void test_two_forms(void **state) {
+    static const size_t lengths[] = {16377, 16378, 16379, 2097145, 2097146, 2097147};
+    for (size_t i = 0; i < sizeof(lengths) / sizeof(*lengths); i++) {
+        bool has_two = i % 3 == 1;
+        char *text = calloc(lengths[i], 1);
+        struct pack p;
+        pack_open(&p);
+        pack_insert(&p, 0, (struct slice){text, lengths[i]});
+        pack_insert(&p, 0, SLICE("-1"));
+        pack_insert(&p, 0, (struct slice){text, lengths[i]});
+        struct slice original = {p.lp, listpack_bytes(p.lp)};
+        struct slice shorter = converted(original, true), again = converted(shorter, false);
+        assert_int_equal(listpack_may_have_two_forms(shorter), has_two);
+        assert_int_equal(shorter.len, original.len - (has_two ? 2 : 0));
+        assert_true(slice_eq(again, original));
+        expect_cuts_refused(p.lp);
+        expect_cuts_refused((char *)shorter.ptr);
+        free((char *)again.ptr);
+        free((char *)shorter.ptr);
+        free(p.lp);
+        free(text);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_bytes_of_integers),
         cmocka_unit_test(test_bytes_of_strings),
         cmocka_unit_test(test_back_lengths),
+        cmocka_unit_test(test_two_forms),
         cmocka_unit_test(test_random_operations),
         cmocka_unit_test(test_finding_among_similar_texts),
         cmocka_unit_test(test_lean_changes_as_a_listpack_does),

@@ -355,6 +355,21 @@ static const char *check_setid(const struct stream *s, const struct setid_reques
     return NULL;
 }
 
+/* The journal gets the new positions, so that replicas without this cap agree. */
+static void cap_groups(struct call *call, const struct stream *s) {
+    struct name_cursor groups;
+    bool is_journaled = false;
+    name_cursor_begin(&groups, &s->groups);
+    for (struct stream_group *g; (g = name_cursor_next(&groups)) != NULL;) {
+        if (!stream_group_needs_cap(s, g)) continue;
+        if (!is_journaled) unit_journal(call, call->argv, call->argc);
+        is_journaled = true;
+        stream_group_opened(s, g);
+        g->entries_read = (int64_t)s->entries_added;
+        stream_journal_position(call, call->argv[1], g);
+    }
+}
+
 static void cmd_xsetid(struct call *call) {
     struct setid_request r;
     if (!parse_setid(call, &r)) return;
@@ -370,6 +385,7 @@ static void cmd_xsetid(struct call *call) {
     stream_set_last_id(s, r.last_id);
     if (r.entries_added != -1) s->entries_added = (uint64_t)r.entries_added;
     if (!stream_id_is_zero(r.max_deleted_id)) s->max_deleted_id = r.max_deleted_id;
+    if (r.entries_added != -1 && !(call->flags & CALL_REPLAYED)) cap_groups(call, s);
     key_changed(call, &ref, NOTIFY_STREAM, "xsetid");
 
     resp_ok(call->reply);
