@@ -2,6 +2,7 @@
  * printable ASCII without spaces. */
 #include "common/connection/client_names.h"
 #include "common/base/mem.h"
+#include "common/connection/added_fields.h"
 
 void client_names_deinit(struct client_names *names) {
     mem_free(names->name);
@@ -54,5 +55,6 @@ void client_run_setinfo(struct client_names *names, const struct slice *argv, st
     }
     if (!check(argv[2], argv[3], w)) return;
     replace(is_name ? &names->lib_name : &names->lib_ver, argv[3]);
+    names->misread_fields = added_fields_misread_by(names->lib_name, names->lib_ver);
     resp_ok(w);
 }

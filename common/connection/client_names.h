@@ -6,6 +6,7 @@
 
 struct client_names {
     char *name, *lib_name, *lib_ver; /* owned; NULL: not set */
+    unsigned misread_fields;         /* by that library: see added_fields.h */
 };
 
 void client_names_deinit(struct client_names *names);

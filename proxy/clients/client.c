@@ -95,6 +95,10 @@ struct request *client_request(struct client *c, const struct command_spec *spec
     r->client = c;
     r->piece = pass_on;
     r->ops = c->clients->ops;
+    if (unlikely(c->names.misread_fields != 0) && spec) {
+        r->misread_fields = c->names.misread_fields & added_fields_of(spec->id);
+        if (r->misread_fields) r->piece = NULL;
+    }
     return r;
 }
 
@@ -146,6 +150,13 @@ static void note(struct clients *clients, const struct request *r) {
                            (struct slice){r->reply.ptr + 1, r->reply.len - 1});
 }
 
+static void remove_misread_fields(struct request *r) {
+    struct buf shorter = {0};
+    added_fields_remove(&shorter, buf_slice(&r->reply), r->misread_fields);
+    buf_deinit(&r->reply);
+    r->reply = shorter;
+}
+
 void client_advance(struct client *c) {
     struct request *r;
     while ((r = c->first) && (r->flags & REQUEST_ANSWERED)) {
@@ -155,6 +166,7 @@ void client_advance(struct client *c) {
         c->queued_bytes -= r->cost;
         note(c->clients, r);
         if (needs_replied_hook(c)) c->clients->hooks->replied(c, r);
+        if (unlikely(r->misread_fields != 0) && r->reply.len) remove_misread_fields(r);
         if (r->reply.len && likely(!(r->flags & REQUEST_MUTE)))
             resp_raw(&c->out.writer, r->reply.ptr, r->reply.len);
         if (unlikely(r->flags & (REQUEST_TELLS | REQUEST_MARKS))) c->clients->hooks->told(c, r);

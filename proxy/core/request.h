@@ -15,6 +15,7 @@
 #include "common/base/buf.h"
 #include "common/base/prefetch.h"
 #include "common/commands/command.h"
+#include "common/connection/added_fields.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/core/thread.h"
 #include <stdint.h>
@@ -68,6 +69,8 @@ struct request {
     bool may_have_run : 1;  /* its error may be a script's own (servers/script_errors.h), so it is final */
     bool fails_at_halt : 1; /* its owner resends it (clients/routing/halts.h) */
     bool skips_heat : 1;    /* its owner counts the traffic of its slots */
+    /* Its reply is collected, and reaches the client without these. */
+    uint8_t misread_fields : ADDED_FIELD_BITS;
     struct request *next;   /* next in its client's queue */
     struct request *behind; /* next in its backend's queue */
     struct client *client;  /* used by client modules only; NULL: none, or it has left */

@@ -1,4 +1,5 @@
 /* The CLIENT command: its small subcommands. INFO, LIST and KILL are in client_list.c. */
+#include "common/connection/added_fields.h"
 #include "common/connection/client_args.h"
 #include "common/io/io_shm.h"
 #include "server/keyspace/request/block.h"
@@ -19,7 +20,10 @@ void cmd_client_getname(struct call *call) {
 }
 
 void cmd_client_setinfo(struct call *call) {
-    client_run_setinfo(client_names_of(client_of(call->session)), call->argv, call->reply);
+    struct client_names *names = client_names_of(client_of(call->session));
+    client_run_setinfo(names, call->argv, call->reply);
+    _Static_assert(ADDED_FIELD_BITS == 3, "the width of session.misread_fields");
+    call->session->misread_fields = names->misread_fields;
     if (slice_is(call->argv[2], "lib-name") && slice_is(call->argv[3], "torc-proxy"))
         call->session->flags |= SESSION_PROXY;
 }

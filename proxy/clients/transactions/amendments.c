@@ -21,8 +21,9 @@ struct amendments {
     struct link *next; /* the first that was not applied */
     struct thread *thread;
     struct request *whole;
-    struct buf reply; /* the server's */
-    const char *at;   /* its element number `index` */
+    struct buf reply;     /* the server's */
+    const char *at;       /* its element number `index` */
+    const char *replaced; /* the element before that */
     unsigned index, count, inserted;
     struct amendment *running;
     bool is_in_handler, has_changed;
@@ -101,7 +102,7 @@ static void continue_reply(struct amendments *a) {
             continue;
         }
         if (a->index++ == a->count) break;
-        const char *element = a->at;
+        const char *element = a->replaced = a->at;
         if (!resp_value_skip(&a->at, end)) {
             buf_clear(&a->whole->reply);
             buf_append_str(&a->whole->reply, "-ERR the server's reply to EXEC has too few elements\r\n");
@@ -154,6 +155,13 @@ void amendments_finish(struct amendments *a, struct thread *t, struct request *w
 
 const struct command_spec *amendments_spec(const struct amendments *a) {
     return a->running->spec;
+}
+
+void amendments_remove_misread_fields(struct amendments *a, struct request *whole, const struct slice *argv,
+                                      int argc) {
+    added_fields_remove(&whole->reply, (struct slice){a->replaced, (size_t)(a->at - a->replaced)},
+                        whole->client->names.misread_fields & added_fields_of(a->running->spec->id));
+    amendments_continue(a);
 }
 
 void amendments_run_before(struct amendments *a, struct request *whole,

@@ -37,5 +37,7 @@ void amendments_continue(struct amendments *a);
 void amendments_finish(struct amendments *a, struct thread *t, struct request *whole);
 /* For a handler: its command. */
 const struct command_spec *amendments_spec(const struct amendments *a);
+/* A handler that keeps the server's reply, without the fields that the client misreads. */
+amendment_handler amendments_remove_misread_fields;
 
 #endif

@@ -238,6 +238,16 @@ static bool accept_command(struct client *c, struct slice text) {
     return !t->spoiled;
 }
 
+static struct queued *queued_of(const struct transaction *t) {
+    return (struct queued *)(void *)t->queued.ptr;
+}
+
+static void amend_last(struct transaction *t, enum queued_kind kind, amendment_handler *handler) {
+    queued_of(t)[t->count - 1].kind = kind;
+    queued_of(t)[t->count - 1].handler = handler;
+    t->has_handlers = true;
+}
+
 void transaction_queue(struct client *c, const struct command_spec *spec, struct slice text,
                        struct places places) {
     struct transaction *t = transaction_of(c);
@@ -247,11 +257,10 @@ void transaction_queue(struct client *c, const struct command_spec *spec, struct
         t->spoiled = true;
         return;
     }
-    if (accept_command(c, text)) keep(t, spec, text);
-}
-
-static struct queued *queued_of(const struct transaction *t) {
-    return (struct queued *)(void *)t->queued.ptr;
+    if (!accept_command(c, text)) return;
+    keep(t, spec, text);
+    if (unlikely(c->names.misread_fields != 0) && c->names.misread_fields & added_fields_of(spec->id))
+        amend_last(t, QUEUED_ORDINARY, amendments_remove_misread_fields);
 }
 
 void transaction_queue_amended(struct client *c, const struct command_spec *spec, struct slice text,
@@ -259,9 +268,7 @@ void transaction_queue_amended(struct client *c, const struct command_spec *spec
     struct transaction *t = c->transaction;
     if (!accept_command(c, text)) return;
     keep(t, spec, text);
-    queued_of(t)[t->count - 1].kind = kind;
-    queued_of(t)[t->count - 1].handler = handler;
-    t->has_handlers = true;
+    amend_last(t, kind, handler);
 }
 
 /* --- EXEC --- */

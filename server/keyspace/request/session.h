@@ -116,7 +116,8 @@ struct session {
     uint64_t gate_position;    /* replies wait until the journal is safe up to here; 0: nothing to wait for */
     struct multi_state *multi; /* owned by exec; NULL outside MULTI */
     struct link watches;       /* keys watched, owned by keyspace/watch */
-    size_t watch_bytes : 61;   /* memory that they take */
+    size_t watch_bytes : 58;   /* memory that they take */
+    size_t misread_fields : 3; /* by its library: see common/connection/added_fields.h */
     size_t marks_errors : 1;   /* of scripts that have run: sent CLIENT CAPA torc-script-errors */
     size_t key_share : 2;      /* enum key_share */
     struct pubsub_member *pubsub;            /* owned by pubsub; NULL without subscriptions */

@@ -12,6 +12,7 @@
 #include "common/acl/rights.h"
 #include "common/base/mem.h"
 #include "common/base/version.h"
+#include "common/connection/added_fields.h"
 #include "common/io/io_stream.h"
 #include "server/commands/support/help.h"
 #include "server/net/net.h"
@@ -229,7 +230,8 @@ static void cmd_get(struct call *call) {
     const struct command_log *log = log_of(call);
     if (log == NULL) return;
     if (count == -1 || count > log->count) count = log->count;
-    bool with_argc = call->spec->id == CMD_SLOWLOG_GET && version_announces_at_least(8, 10);
+    bool with_argc = call->spec->id == CMD_SLOWLOG_GET && version_announces_at_least(8, 10) &&
+                     !(call->session->misread_fields & ADDED_SLOWLOG_ARGC);
     resp_array(call->reply, (size_t)count);
     LIST_FOR(it, tmp, &log->entries) {
         if (count-- <= 0) break;

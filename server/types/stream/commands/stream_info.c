@@ -4,9 +4,11 @@
  * nodes that find them there.
  *
  * Fields that the announced version lacks appear only where the stream uses the feature that they describe.
+ * Those that the client's library misreads never appear.
  */
 #include "commands/command_ids.h"
 #include "common/base/version.h"
+#include "common/connection/added_fields.h"
 #include "common/resp/resp_pairs.h"
 #include "server/commands/support/help.h"
 #include "server/types/stream/commands/stream_common.h"
@@ -120,7 +122,8 @@ static void answer_idmp(struct call *call, const struct stream *s) {
 /* Begins the map of either form, in which `more` fields follow. */
 static void answer_common(struct call *call, const struct stream *s, size_t more) {
     struct resp_writer *w = call->reply;
-    bool shows_idmp = s->idmp || version_announces_at_least(8, 6);
+    bool shows_idmp =
+        (s->idmp || version_announces_at_least(8, 6)) && !(call->session->misread_fields & ADDED_STREAM_IDMP);
     resp_map(w, 7 + (shows_idmp ? 6 : 0) + more);
     resp_pair_int(w, "length", (int64_t)s->length);
     resp_pair_int(w, "radix-tree-keys", (int64_t)s->nodes.count);
@@ -133,17 +136,13 @@ static void answer_common(struct call *call, const struct stream *s, size_t more
     if (shows_idmp) answer_idmp(call, s);
 }
 
-static bool shows_nacked(const struct stream_group *g) {
-    return stream_group_released(g) || version_announces_at_least(8, 8);
-}
-
 /* The first ids of what is pending with the group, or with the one consumer `of`. */
 static void answer_pending(struct resp_writer *w, const struct stream_group *g,
-                           const struct stream_consumer *of, uint64_t count) {
+                           const struct stream_consumer *of, uint64_t count, bool shows_nacked) {
     const struct id_tree *ids = of ? &of->pending : &g->pending;
     if (count == 0 || count > ids->count) count = ids->count;
     resp_pair_int(w, "pel-count", (int64_t)ids->count);
-    if (!of && shows_nacked(g)) resp_pair_int(w, "nacked-count", (int64_t)stream_group_released(g));
+    if (shows_nacked) resp_pair_int(w, "nacked-count", (int64_t)stream_group_released(g));
     resp_bulk_cstr(w, "pending");
     resp_array(w, count);
     struct id_cursor at;
@@ -158,13 +157,16 @@ static void answer_pending(struct resp_writer *w, const struct stream_group *g,
     }
 }
 
-static void answer_group(struct resp_writer *w, const struct stream *s, const struct stream_group *g,
+static void answer_group(struct call *call, const struct stream *s, const struct stream_group *g,
                          uint64_t count) {
-    resp_map(w, shows_nacked(g) ? 8 : 7);
+    struct resp_writer *w = call->reply;
+    bool shows_nacked = (stream_group_released(g) || version_announces_at_least(8, 8)) &&
+                        !(call->session->misread_fields & ADDED_STREAM_NACKED);
+    resp_map(w, shows_nacked ? 8 : 7);
     answer_field_name(w, stream_group_name(g));
     answer_field_id(w, "last-delivered-id", g->last_id);
     answer_progress(w, s, g);
-    answer_pending(w, g, NULL, count);
+    answer_pending(w, g, NULL, count, shows_nacked);
     resp_bulk_cstr(w, "consumers");
     resp_array(w, g->consumers.count);
     struct name_cursor consumers;
@@ -175,7 +177,7 @@ static void answer_group(struct resp_writer *w, const struct stream *s, const st
         answer_field_name(w, stream_consumer_name(c));
         resp_pair_int(w, "seen-time", c->seen_ms);
         resp_pair_int(w, "active-time", c->active_ms);
-        answer_pending(w, g, c, count);
+        answer_pending(w, g, c, count, false);
     }
 }
 
@@ -195,7 +197,7 @@ static void answer_full(struct call *call, const struct stream *s, uint64_t coun
     name_cursor_begin(&groups, &s->groups);
     const struct stream_group *g;
     while ((g = name_cursor_next(&groups)))
-        answer_group(w, s, g, count);
+        answer_group(call, s, g, count);
 }
 
 static void cmd_xinfo_stream(struct call *call) {
