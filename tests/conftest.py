@@ -42,7 +42,7 @@ def pytest_configure(config):
 
 
 def pytest_itemcollected(item):
-    """`make test-full` builds only the last release."""
+    """`make test-full` does not build the first two releases."""
     if {"first_release", "second_release"} & set(item.fixturenames):
         item.add_marker("soak")
 
@@ -150,8 +150,14 @@ def release_or_skip(folder, variable, command):
 
 @pytest.fixture(scope="session")
 def released():
-    """The folder with the programs of the last release."""
+    """The folder with the programs of release 0.3.0, from which the tests upgrade."""
     return release_or_skip(releases.LAST_RELEASE, "TORC_RELEASED", "utils/build-released")
+
+
+@pytest.fixture(scope="session")
+def latest_release():
+    """The same for release 0.4.0, with whose replies the tests compare."""
+    return release_or_skip(releases.LATEST_RELEASE, "TORC_LATEST_RELEASE", "utils/build-released --latest")
 
 
 @pytest.fixture(scope="session")

@@ -85,7 +85,8 @@ OVER_TCP = "env TORC_TEST_TRANSPORT=tcp pytest-3 -m 'not soak' "  # as between m
 NO_PLANTS = "TORC_TEST_SKIP=*planted*"  # planted bugs test the checkers, so the soak searches for them
 
 # The build step behind each fixture of tests/conftest.py that needs one.
-FIXTURE_NEEDS = {"peer|redis7|redis8|redis8_with|valkey|redisvl_python": PEERS, "npm_packages": NPM, "released": RELEASED}
+FIXTURE_NEEDS = {"peer|redis7|redis8|redis8_with|valkey|redisvl_python": PEERS, "npm_packages": NPM, "released": RELEASED,
+                 "latest_release": ("build-latest-release",)}
 # Steps of pytest_files(), by the beginning of their names.
 BUSY_FILES = ("matrix", "laws", "applications", "compression", "differential", "memory", "proxy-messages", "scaling-grow", "view-browser",
               "manual-website", "monitoring-alerts", "disk-paths", "disk-large_requests", "disk-working_memory", "beside")
@@ -180,6 +181,7 @@ TEST_FULL = [
     build("planted", "debug", "build/debug/torc-server-planted", PROGRAMS),
     BUILD_RELEASE,
     BUILD_RELEASED,
+    computes("build-latest-release", "utils/build-released --latest", timeout_s=HOUR, cores=CORES),
     build("asan", "asan", "programs"),
     BUILD_SIMS,
     build("fuzz-sources", "fuzz", FUZZ_OBJECTS, tool="clang"),  # running the fuzzers takes a fifth build, so the soak does that
