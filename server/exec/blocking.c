@@ -58,7 +58,7 @@ static __attribute__((noinline)) bool begin_attempt(struct exec *x, struct block
 static void try_again(void *owner, struct blocked_state *state) {
     struct exec *x = owner;
     struct session *s = state->session;
-    if (unlikely(s->flags & SESSION_CLOSE_NOW)) return;
+    if (unlikely(s->flags & (SESSION_CLOSE_NOW | SESSION_LEFT_IN_HOLD))) return;
     struct call call;
     begin_again(x, &call, state);
     if (unlikely(hold_skips_blocked(x, &call))) return;

@@ -12,6 +12,7 @@
 #include "server/exec/exec_int.h"
 #include "server/exec/halt.h"
 #include "server/exec/long_commands.h"
+#include "server/exec/order.h"
 #include "server/exec/trials.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/disk/fetch.h"
@@ -69,10 +70,6 @@ bool cold_values_buffers_fill_machine(const struct keyspace *ks) {
 
 /* --- claims of sessions --- */
 
-/* An address would make the map's growth differ between two runs of a simulation. */
-#define SESSION_KEY(s)                                                                                       \
-    ((struct slice){(const char *)&(uint64_t){(s)->id ? (s)->id : (uintptr_t)(s)}, sizeof(uint64_t)})
-
 static struct cold_request *request_of(const struct cold_requests *all, const struct session *s) {
     return all->by_session.count ? map_get(&all->by_session, SESSION_KEY(s)) : NULL;
 }
@@ -88,15 +85,10 @@ static bool is_waiting(const struct cold_request *r) {
     return r && r->stage < READY;
 }
 
-static bool is_held_by(const struct cold_request *r, enum hook_rank rank) {
-    const struct wait *w = r->session->wait;
-    return w && w->queue == &r->all->exec->hooks.by_rank[rank].held;
-}
-
 static void make_ready(struct fetch_claim *claim) {
     struct cold_request *r = LIST_OWNER(claim, struct cold_request, claim);
     set_stage(r, READY);
-    if (is_held_by(r, HOOK_COLD_VALUES)) exec_resume_held(r->session);
+    if (hook_holds(r->all->exec, HOOK_COLD_VALUES, r->session)) exec_resume_held(r->session);
 }
 
 static struct cold_request *create_request(struct cold_requests *all, struct session *s) {
@@ -161,7 +153,7 @@ bool cold_values_step(struct exec *x) {
             make_ready(&r->claim);
     }
     LIST_EACH(struct cold_request, r, &all->by_stage[READY], link) {
-        if (is_overdue(r) && is_held_by(r, HOOK_EVICTION_BACKPRESSURE))
+        if (is_overdue(r) && hook_holds(x, HOOK_EVICTION_BACKPRESSURE, r->session))
             exec_resume_held(r->session);
         else if (llabs(ks->now_ms - r->since_ms) > UNUSED_MS)
             destroy_request(r);
@@ -315,10 +307,7 @@ void cold_values_read_ahead(struct exec *x, const struct exec_request *request,
 /* --- scripts --- */
 
 bool cold_values_want_trial(const struct exec *x, const struct call *request) {
-    const struct keyspace *ks = x->keyspace;
-    if (!keyspace_has_cold_values(ks) || ks->trial || ks->borrowed || x->running != request->session ||
-        call_is_never_held(request) || request->session->flags & SESSION_INTERNAL)
-        return false;
+    if (!keyspace_has_cold_values(x->keyspace) || !exec_trial_may_hold(x, request)) return false;
     const struct cold_request *r = request_of(x->cold, request->session);
     return r == NULL || r->repeats < REPEATS_MAX || !r->claim.is_refused;
 }
@@ -389,6 +378,10 @@ void cold_values_repeat(struct exec *x, struct call *request) {
     struct cold_request *r = request_of(x->cold, request->session);
     if (r == NULL) r = create_request(x->cold, request->session);
     hold_session(x, HOOK_COLD_VALUES, request);
+    struct database *db;
+    struct slice key;
+    for (size_t at = 0; trial_next_awaited(&x->trials.current, &at, &db, &key);)
+        order_add_key(x, key);
     r->claim.ready = make_ready;
     if (x->cold->index.until_ms)
         await_index(r);
@@ -412,7 +405,7 @@ static const char *check_index(struct exec *x, const struct call *call) {
     must(x->cold->index.until_ms == 0);
     x->cold->index = (struct awaited_index){call->db->number, .until_ms = until_ms};
     buf_append_slice(&x->cold->index.name, call->argv[arg]);
-    ks->trial->failed = ks->trial->stopped = ks->trial->awaits_disk = true;
+    ks->trial->failed = ks->trial->stopped = ks->trial->must_repeat = true;
     return NULL;
 }
 
@@ -433,18 +426,18 @@ const char *cold_values_load(struct exec *x, const struct call *call) {
     struct keyspace *ks = x->keyspace;
     struct command_words words = {call->spec, call->argv, call->argc, call->db->number};
     struct fetch_pass pass = {ks, .mode = FETCH_LOOK};
-    bool may_await = ks->trial && ks->trial->may_await_values && !ks->trial->stopped;
+    bool may_await = ks->trial && ks->trial->may_repeat && !ks->trial->stopped;
     const char *error = may_await && call->spec->acl & ACL_SEARCH ? check_index(x, call) : NULL;
     exec_trial_before_command(x, call);
     if (error || (ks->trial && ks->trial->stopped)) return error;
     fetch_command(&pass, &words);
     /* No value can leave during a trial, so work that reads too many at once goes on without one. */
-    if (ks->trial && !ks->trial->may_await_values &&
+    if (ks->trial && !ks->trial->may_repeat &&
         (long_command_may_await_values(call) ||
          (pass.count && evict_lasting_bytes(ks) - ks->disk_limit > (int64_t)disk_excess_bytes_max(ks) / 2)))
         exec_trial_forgo_undo(x);
     if (likely(pass.count == 0) || pass.error) return trial_note_damage(ks->trial, pass.error);
-    if (ks->trial && (ks->trial->may_await_values || ks->trial->failed)) {
+    if (ks->trial && (ks->trial->may_repeat || ks->trial->failed)) {
         command_each_key(&words, ks->conf.databases, hide_if_cold, (void *)call);
         return NULL;
     }

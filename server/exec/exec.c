@@ -14,6 +14,7 @@
 #include "server/exec/exec_int.h"
 #include "server/exec/halt.h"
 #include "server/exec/linked_keys.h"
+#include "server/exec/order.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/replies.h"
 #include "server/keyspace/request/unit.h"
@@ -52,6 +53,7 @@ struct exec *exec_create(struct keyspace *ks, const struct exec_conf *conf) {
     hooks_init(&x->hooks);
     checks_add_hooks(x);
     pause_add_hook(x);
+    order_start(x);
     for (unsigned id = 0; id < CMD_COUNT; id++)
         x->may_script[id] = id == CMD_EXEC || (command_by_id(id)->acl & ACL_SCRIPTING);
     return x;
@@ -60,6 +62,7 @@ struct exec *exec_create(struct keyspace *ks, const struct exec_conf *conf) {
 void exec_destroy(struct exec **x) {
     yield_deinit(&(*x)->yield);
     stats_deinit(*x);
+    order_stop(*x);
     (*x)->keyspace->unit.report_unnamed = NULL;
     (*x)->keyspace->unit.reach = NULL;
     trials_deinit(&(*x)->trials);
@@ -492,7 +495,10 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
         bool is_skipped = s->flags & skips;
         advance_name(s);
         if (s->flags & SESSION_HALTED) halt_skip(s, r->argv, r->argc);
-        if (is_skipped) return;
+        if (is_skipped) {
+            order_leave(x, s);
+            return;
+        }
     }
     if (unlikely(x->yield.listens) && x->yield.call.session == s) {
         yield_deliver_request(x, r->argv, r->argc);
@@ -511,7 +517,10 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
     else
         dispatch(x, &call);
     x->running = NULL;
-    if (unlikely(s->flags & SESSION_BLOCKED)) began_to_wait(r, &call);
+    if (unlikely(s->flags & (SESSION_BLOCKED | SESSION_QUEUED))) {
+        if (s->flags & SESSION_BLOCKED) began_to_wait(r, &call);
+        order_after_request(x, r);
+    }
     if (unlikely(s->flags & SESSION_PUSHES_WAIT)) session_output_pending(s);
     if (unlikely(waiting_ready(x->keyspace)) && !x->yield.suspended) blocking_serve(x);
 }
@@ -545,6 +554,7 @@ void exec_on_session_gone(struct exec *x, void (*gone)(void *owner, struct sessi
 
 void exec_session_gone(struct exec *x, struct session *s) {
     wait_cancel(s->wait);
+    order_leave(x, s);
     for (size_t i = 0; i < x->gone_count; i++)
         x->gone_listeners[i].gone(x->gone_listeners[i].owner, s);
     multi_discard(x->keyspace, s);

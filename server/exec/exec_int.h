@@ -14,6 +14,11 @@
 
 #define GROUP 32 /* requests that are prepared together */
 
+/* A session as the key of a map. An address would make the map's growth differ between two runs of a
+ * simulation. */
+#define SESSION_KEY(s)                                                                                       \
+    ((struct slice){(const char *)&(uint64_t){(s)->id ? (s)->id : (uintptr_t)(s)}, sizeof(uint64_t)})
+
 struct command_stats {
     uint64_t calls, rejected, failed;
     uint64_t cycles;
@@ -68,6 +73,7 @@ struct yield_state {
 struct trials {
     struct trial current;
     uint64_t begun, undone;
+    bool awaits_turn;  /* the current one has stopped for an earlier request (order.h) */
     struct buf counts; /* statistics as they were before the current one, if its request may be repeated */
     struct pin wanted_pin;
     int64_t wanted_until_ms;
@@ -115,6 +121,7 @@ struct exec {
     struct hooks hooks;
     struct trials trials;
     uint64_t exec_flags;                /* of the commands that the running EXEC has begun */
+    struct order *order;                /* owned */
     struct cold_requests *cold;         /* owned; NULL until the server has a disk */
     const struct cold_indexes *indexes; /* borrowed; may be NULL */
     struct slices *slices;              /* owned; NULL: every command runs at once */
@@ -156,6 +163,10 @@ static inline const struct exec_hook *hook_at(const struct exec *x, enum hook_ra
 
 static inline bool hook_is_active(const struct exec_hook *hook) {
     return hook->active == NULL || hook->active(hook->owner);
+}
+
+static inline bool hook_holds(const struct exec *x, enum hook_rank rank, const struct session *s) {
+    return s->wait && s->wait->queue == &x->hooks.by_rank[rank].held;
 }
 
 /* The hooks whose `admit` may concern this command of this session. */

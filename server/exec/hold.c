@@ -11,6 +11,7 @@
 #include "common/commands/keys.h"
 #include "server/exec/exec_int.h"
 #include "server/exec/halt.h"
+#include "server/exec/order.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/watch.h"
 
@@ -156,6 +157,7 @@ static bool is_worth_halting(const struct exec *x, enum hook_rank rank, const st
     if (!exec_may_halt(call->session) || rank == HOOK_LOCKS) return false;
     if (rank == HOOK_MOVING_SLOTS || rank == HOOK_CHANGING_PINS) return true;
     if (!(call->session->flags & SESSION_HALTS_WAITS)) return false;
+    if (rank == HOOK_ORDER) return true;
     bool holds_all =
         rank == HOOK_CLIENT_PAUSE ? x->pause.all : hook_at(x, rank)->admit == exec_hold_data_access;
     bool writes = call->command_flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE);
@@ -171,8 +173,12 @@ static void hold_at_gate(struct exec *x, enum hook_rank rank, struct call *call)
     wait_set_deadline(wait_begin(x->keyspace, call->session, how), call->now_ms + GATE_RETRY_MS, 0);
 }
 
-static int64_t halt_time_ms(enum hook_rank rank, const struct call *call, int64_t held_since_ms) {
+static int64_t halt_time_ms(const struct exec *x, enum hook_rank rank, const struct call *call,
+                            int64_t held_since_ms) {
     if (rank == HOOK_SLICED_KEYS) return call->now_ms;
+    if (rank == HOOK_ORDER)
+        return exec_hook_is_active(x, HOOK_SLICED_KEYS) ? call->now_ms
+                                                        : order_oldest_ms(x) + HALT_FOR_DISK_MS;
     if (rank == HOOK_COLD_VALUES) return call->now_ms + HALT_FOR_DISK_MS;
     bool awaits_disk = rank == HOOK_EVICTION_BACKPRESSURE && call->keyspace->disk;
     return held_since_ms + (awaits_disk ? HALT_FOR_DISK_MS : HALT_AFTER_MS);
@@ -188,7 +194,7 @@ void hold_session(struct exec *x, enum hook_rank rank, struct call *call) {
     must(rank == HOOK_CLIENT_PAUSE || hook_set_has(x->hooks.holds, rank));
     if (entry->held_since_ms == 0) entry->held_since_ms = call->now_ms;
     int64_t halt_ms =
-        is_worth_halting(x, rank, call) ? halt_time_ms(rank, call, entry->held_since_ms) : INT64_MAX;
+        is_worth_halting(x, rank, call) ? halt_time_ms(x, rank, call, entry->held_since_ms) : INT64_MAX;
     if (call->now_ms >= halt_ms && exec_halt(call)) return;
     struct wait how = {WAIT_FOR_HOLD, .queue = &entry->held, .timed_out = wait_resume};
     wait_set_deadline(wait_begin(x->keyspace, call->session, how), halt_ms, 0);
@@ -200,12 +206,11 @@ bool exec_has_held(const struct exec *x, enum hook_rank rank) {
 }
 
 bool hold_is_brief(const struct exec *x, const struct session *s) {
-    static const enum hook_rank brief[] = {HOOK_REPLICA_LEVELS, HOOK_SLICED_KEYS, HOOK_COLD_VALUES};
+    static const enum hook_rank brief[] = {HOOK_REPLICA_LEVELS, HOOK_EVICTION_BACKPRESSURE, HOOK_ORDER,
+                                           HOOK_SLICED_KEYS, HOOK_COLD_VALUES};
     for (size_t i = 0; s->wait && i < sizeof(brief) / sizeof(*brief); i++)
-        if (s->wait->queue == &x->hooks.by_rank[brief[i]].held) return true;
-    /* With a disk, any burst of writes meets this one. */
-    return s->wait && x->keyspace->disk &&
-           s->wait->queue == &x->hooks.by_rank[HOOK_EVICTION_BACKPRESSURE].held;
+        if (hook_holds(x, brief[i], s)) return true;
+    return false;
 }
 
 void exec_resume_held(struct session *s) {

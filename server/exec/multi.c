@@ -186,7 +186,7 @@ static bool reads_unnamed_keys(const struct multi_state *m) {
 static bool begin_trial(struct exec *x, const struct call *call, const struct multi_state *m,
                         bool has_links) {
     bool is_needed = false, can_undo = true;
-    if (!exec_wants_trial(call) && likely(call->keyspace->disk == NULL)) return false;
+    if (!exec_wants_trial(call) && !exec_may_repeat_scripts(x)) return false;
     for (const struct queued *q = m->commands; q < m->commands + m->count; q++) {
         is_needed = is_needed || exec_may_use_undeclared_keys(x, q->spec, q->argv);
         can_undo &= !q->spec->across->writes_all_keys && q->spec->id != CMD_SELECT;
@@ -249,8 +249,9 @@ static void cmd_exec(struct call *call) {
     bool has_links =
         unlikely(m->follows_links) && exec_wants_trial(call) && linked_keys_request_may_leave_slot(call);
     s->multi = NULL;
-    /* A script, pattern or query that meets values on disk makes EXEC run again, which needs the watches. */
-    bool keeps_watches = unlikely(call->keyspace->disk != NULL) && (m->scripts || reads_unnamed_keys(m));
+    /* A script, pattern or query that has to wait makes EXEC run again, which needs the watches. */
+    bool keeps_watches = m->scripts ? exec_may_repeat_scripts(x)
+                                    : unlikely(call->keyspace->disk != NULL) && reads_unnamed_keys(m);
     if (keeps_watches)
         s->flags &= ~(uint64_t)SESSION_MULTI;
     else
@@ -267,7 +268,7 @@ static void cmd_exec(struct call *call) {
     bool on_trial = unlikely(m->scripts || has_links || keeps_watches) && begin_trial(x, call, m, has_links);
     /* Scripts and patterns may make room in memory, and a replay's values may not all have fitted. */
     bool loads_values =
-        keeps_watches || (unlikely(call->keyspace->disk != NULL) && call->flags & CALL_REPLAYED);
+        unlikely(call->keyspace->disk != NULL) && (keeps_watches || call->flags & CALL_REPLAYED);
     for (size_t i = 0; i < m->count; i++) {
         struct call queued = queued_call(call, &m->commands[i]);
         /* DEBUG LOADAOF replies later, which fits only at the end of the array. */

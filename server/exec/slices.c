@@ -3,8 +3,8 @@
  *      HOOK_SLICES ─► first slice ─┬─ done ───────────────────────────────────────┬─► the handler's place:
  *                                  └─ held ─► slices_step … ─► all hooks again ───┘   run_or_complete
  *
- * Only the change feed makes a result right: it outdates a job before a source changes. The hold of writers
- * (HOOK_SLICED_KEYS) makes that rare, and the claims keep a series of jobs from starving those writers. */
+ * Only the change feed makes a result right: it outdates a job before a source changes. The request's place
+ * in the queue (order.h) makes that rare. HOOK_SLICED_KEYS holds the writers that the queue does not know. */
 #include "server/exec/slices.h"
 #include "common/base/fiber.h"
 #include "common/commands/across.h"
@@ -12,6 +12,7 @@
 #include "server/exec/exec_int.h"
 #include "server/exec/halt.h"
 #include "server/exec/long_commands.h"
+#include "server/exec/order.h"
 #include "server/exec/trials.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/feed.h"
@@ -25,31 +26,22 @@
 #define SLICE_ELEMENTS  4096 /* where time is not measured */
 #define JOBS_MAX        16   /* of one request; and with so many under way, further requests wait */
 #define YOUNG_BYTES_MAX ((size_t)16 << 20) /* a job with more memory waits until it is the oldest */
-#define RESENT_BYTES    ((size_t)1 << 20)  /* comparing a longer request with a job would take too long */
-#define GRACE_MS        100 /* for a request to come for its result, before the writers go on */
-#define CLAIM_TURNS     3   /* for resumed writers to run, before the next job takes their keys */
-#define CLAIM_BITS      4096
-
-/* Keys that requests are waiting to write, as bits by their hashes. A collision only delays. */
-struct claims {
-    uint64_t bits[CLAIM_BITS / 64];
-};
+#define REST_TURNS      3                  /* without new jobs, so that the probes that were held can go on */
+#define REVIEW_US       10000
 
 struct job {
     struct link link;
     struct sliced run;
-    struct session *session; /* NULL: it was halted or closed, and an equal request may adopt the job */
-    uint64_t request;        /* the same for the jobs of one EXEC */
+    struct session *session; /* NULL: its result will be dropped */
+    uint64_t ticket;         /* of its request's place in the queue */
     size_t index;            /* of the command in its request */
     struct map sources;      /* name → entry, or the job for an absent key; empty once one has changed */
     bool has_patterns;
-    bool is_replica_read; /* it takes effect when it begins, so its reply is only for its own request */
-    bool holds, has_held; /* writers of its keys */
-    bool is_ready;        /* all jobs of its request have computed, since ready_ms */
+    bool is_replica_read; /* it takes effect when it begins */
+    bool holds, has_held; /* writers of its keys, by HOOK_SLICED_KEYS */
+    bool is_ready;        /* all jobs of its request have computed */
     bool is_spent;        /* its request has been admitted or refused */
-    int64_t ready_ms;
     uint64_t slice_count, last_turn;
-    struct claims claims; /* of its own request, and of those that it holds */
     struct evict_exemption memory;
 };
 
@@ -58,13 +50,12 @@ struct slices {
     struct keyspace *keyspace;
     enum slices_mode mode;
     bool measured, listens;
-    bool followed;     /* the server was a replica at the last step */
-    bool must_release; /* a held request may be able to go on */
-    bool is_crowded;   /* a request waits because of JOBS_MAX */
-    struct link jobs;  /* the oldest first */
-    uint64_t requests, turn;
-    struct claims recent; /* of jobs that have just ended */
-    int recent_turns;
+    bool followed;      /* the server was a replica at the last step */
+    bool must_release;  /* a held request may be able to go on */
+    bool must_redirect; /* a held request may belong to another server now */
+    struct link jobs;   /* the oldest first */
+    uint64_t turn, completed_cycles;
+    int rest_turns;
     struct fiber *spare; /* owned */
     struct feed_listener listener;
     struct bound {
@@ -105,45 +96,6 @@ static void each_key(const struct call *call, void (*visit)(void *, const struct
     command_each_key(&words, call->keyspace->conf.databases, visit, owner);
 }
 
-/* --- claims --- */
-
-static unsigned claim_bit(const struct call *call, struct slice name) {
-    return (unsigned)(hash_slice(&call->keyspace->secret, name) % CLAIM_BITS);
-}
-
-static void claim(struct claims *c, unsigned bit) {
-    c->bits[bit / 64] |= (uint64_t)1 << bit % 64;
-}
-
-static bool is_claimed(const struct claims *c, unsigned bit) {
-    return c->bits[bit / 64] >> bit % 64 & 1;
-}
-
-struct claiming {
-    struct claims *claims;
-    const struct call *call;
-};
-
-static void claim_if_written(void *claiming, const struct key_use *use) {
-    const struct claiming *c = claiming;
-    if (use->writes) claim(c->claims, claim_bit(c->call, c->call->argv[use->arg]));
-}
-
-static void claim_writes(struct claims *c, const struct call *call) {
-    if (call->spec->across->writes_all_keys) memset(c, 0xff, sizeof(*c));
-    each_key(call, claim_if_written, &(struct claiming){c, call});
-}
-
-static bool reads_claimed(const struct claims *c, const struct call *call) {
-    SOURCES_EACH(arg, call) {
-        if (is_claimed(c, claim_bit(call, call->argv[arg]))) return true;
-    }
-    PATTERNS_EACH(arg, call) {
-        if (is_claimed(c, claim_bit(call, prefix_of(call->argv[arg])))) return true;
-    }
-    return false;
-}
-
 /* --- a job --- */
 
 static bool computes(const struct job *job) {
@@ -151,11 +103,13 @@ static bool computes(const struct job *job) {
 }
 
 static bool is_for(const struct job *job, const struct call *request) {
-    if (job->is_spent || (job->session && job->session != request->session) ||
-        job->index >= commands_in(request))
-        return false;
+    if (job->is_spent || job->session != request->session || job->index >= commands_in(request)) return false;
     struct call call = command_at(request, job->index);
     return sliced_matches(&job->run, &call);
+}
+
+static bool has_kept_place(const struct slices *s, const struct job *job) {
+    return job->session && order_ticket(s->exec, job->session) == job->ticket;
 }
 
 static bool pattern_covers(const struct job *job, struct slice name) {
@@ -187,11 +141,23 @@ static void run_slice(struct slices *s, struct job *job, uint64_t until) {
     unit_end(s->keyspace, NULL); /* for the events of missing keys */
 }
 
+static bool is_key_needed(void *slices, struct slice key) {
+    return order_has_key(((const struct slices *)slices)->exec, key);
+}
+
+static void set_listening(struct slices *s, bool listens) {
+    if (listens == s->listens) return;
+    (listens ? feed_listen : feed_remove)(s->keyspace, &s->listener);
+    s->keyspace->is_key_needed = listens ? is_key_needed : NULL;
+    s->keyspace->needed_owner = s;
+    s->listens = listens;
+}
+
 static void watch_sources(struct slices *s, struct job *job) {
     const struct call *call = &job->run.call;
-    if (!s->listens) feed_listen(s->keyspace, &s->listener);
+    set_listening(s, true);
     feed_close_all(s->keyspace);
-    s->listens = job->holds = true;
+    job->holds = true;
     job->has_patterns = command_next_pattern(call->spec, call->argv, call->argc, 0);
     SOURCES_EACH(arg, call) {
         const struct entry *e = long_command_peek(call, arg);
@@ -206,10 +172,7 @@ static void stop_holding(struct slices *s, struct job *job) {
     if (!job->holds) return;
     job->holds = false;
     s->must_release = true;
-    if (!job->has_held && !s->is_crowded) return;
-    for (size_t i = 0; i < CLAIM_BITS / 64; i++)
-        s->recent.bits[i] |= s->is_crowded ? UINT64_MAX : job->claims.bits[i];
-    if (s->recent_turns == 0) s->recent_turns = CLAIM_TURNS;
+    if (job->has_held) s->rest_turns = REST_TURNS;
 }
 
 /* A handler cannot stop halfway, so one that still computes does the rest now. */
@@ -270,11 +233,10 @@ static void before_replace(void *slices, const struct database *db, const struct
     }
 }
 
-/* Held requests may belong to another server now. So may those of a server whose role has changed. */
 static void slots_changed(void *slices, const struct slot_set *slots) {
     struct slices *s = slices;
     JOBS_EACH(job, s) job->run.is_outdated |= job->has_patterns;
-    s->must_release = true;
+    s->must_redirect = true;
 }
 
 static void after_change(void *slices, const struct database *db, struct slice key, const struct entry *e) {}
@@ -285,42 +247,42 @@ static void after_replace(void *slices, const struct database *db, const struct 
 struct conflict {
     const struct job *job;
     struct call call;
-    bool any_database, found;
+    bool reads_conflict, found;
 };
 
-/* A read deletes a key that is due. */
 static void find_conflict(void *conflict, const struct key_use *use) {
     struct conflict *c = conflict;
     const struct job *job = c->job;
     struct slice name = c->call.argv[use->arg];
-    if (!use->writes && job->run.due_ms > c->call.keyspace->now_ms) return;
-    if (c->any_database || use->db == job->run.call.db->number)
+    if (use->writes || c->reads_conflict)
         c->found |= map_get(&job->sources, name) || (!job->run.is_outdated && pattern_covers(job, name));
 }
 
-static bool would_outdate(const struct job *job, const struct call *request) {
-    struct conflict c = {.job = job};
+/* A read deletes a key that is due. */
+static bool conflicts_with(const struct job *job, const struct call *request, bool reads_conflict) {
+    struct conflict c = {.job = job,
+                         .reads_conflict = reads_conflict || job->run.due_ms <= request->keyspace->now_ms};
     for (size_t i = 0; i < commands_in(request) && !c.found; i++) {
         c.call = command_at(request, i);
-        c.any_database |= c.call.spec->id == CMD_SELECT;
         c.found = c.call.spec->across->writes_all_keys;
         each_key(&c.call, find_conflict, &c);
     }
     return c.found;
 }
 
-/* A probe claims too: it stands for a blocked command or a transaction across shards that waits. */
+static const struct job *job_for(const struct slices *s, const struct call *request) {
+    JOBS_EACH(job, s) {
+        if (is_for(job, request)) return job;
+    }
+    return NULL;
+}
+
+/* A probe stands for a blocked command or a transaction across shards. Jobs never wait for each other. */
 static struct exec_verdict hold_writer(void *slices, struct call *request) {
     JOBS_EACH(job, (struct slices *)slices) {
-        if (!job->holds || !would_outdate(job, request) || is_for(job, request)) continue;
+        if (!job->holds || !conflicts_with(job, request, false)) continue;
+        if (job_for(slices, request)) break;
         job->has_held = true;
-        for (size_t i = 0; i < commands_in(request); i++) {
-            struct call call = command_at(request, i);
-            claim_writes(&job->claims, &call);
-        }
-        PATTERNS_EACH(arg, &job->run.call) {
-            claim(&job->claims, claim_bit(request, prefix_of(job->run.call.argv[arg])));
-        }
         return EXEC_HOLD;
     }
     return EXEC_PASS;
@@ -328,10 +290,6 @@ static struct exec_verdict hold_writer(void *slices, struct call *request) {
 
 static bool is_active(void *slices) {
     return ((const struct slices *)slices)->listens;
-}
-
-static bool slices_hold_session(const struct exec *x, const struct session *s) {
-    return s->wait && s->wait->queue == &x->hooks.by_rank[HOOK_SLICED_KEYS].held;
 }
 
 /* --- beginning --- */
@@ -368,15 +326,49 @@ static bool settle_sources(struct call *call) {
     return true;
 }
 
-/* A replica has one job at a time, because a write of its stream may have to finish them all. */
-static bool must_queue(struct slices *s, const struct call *call) {
+/* A series of jobs must not starve the writers that they hold. A replica has one job at a time, because a
+ * write of its stream may have to finish them all. */
+static bool must_wait_to_begin(const struct slices *s, const struct call *request) {
     size_t count = 0;
     JOBS_EACH(job, s) {
-        if (job->holds && reads_claimed(&job->claims, call)) return job->has_held = true;
+        if (job->holds && job->has_held && (job->has_patterns || conflicts_with(job, request, true)))
+            return true;
         count += job->holds;
     }
-    if (count >= (s->keyspace->follows ? 1 : JOBS_MAX)) return s->is_crowded = true;
-    return s->recent_turns && reads_claimed(&s->recent, call);
+    return s->rest_turns || count >= (s->keyspace->follows ? 1 : JOBS_MAX);
+}
+
+/* The keys that the earlier commands of a transaction write. */
+struct written {
+    struct map names;
+    struct call call;
+};
+
+static void note_written(void *written, const struct key_use *use) {
+    struct written *w = written;
+    if (use->writes) map_put(&w->names, w->call.argv[use->arg], w);
+}
+
+static bool reads_written(const struct written *w) {
+    SOURCES_EACH(arg, &w->call) {
+        if (map_get(&w->names, w->call.argv[arg])) return true;
+    }
+    return false;
+}
+
+/* Fills in the indexes of the commands that get jobs, and returns their number. */
+static size_t choose_commands(const struct slices *s, const struct call *request, size_t chosen[JOBS_MAX]) {
+    struct written w;
+    size_t count = 0;
+    map_init(&w.names, s->keyspace->watched.seed);
+    for (size_t i = 0; i < commands_in(request) && count < JOBS_MAX; i++) {
+        if (i) each_key(&w.call, note_written, &w);
+        w.call = command_at(request, i);
+        if (w.call.spec->id == CMD_SELECT || w.call.spec->across->writes_all_keys) break;
+        if (is_long(s, &w.call) && !reads_written(&w) && settle_sources(&w.call)) chosen[count++] = i;
+    }
+    map_deinit(&w.names);
+    return count;
 }
 
 static struct job *create_job(struct slices *s, const struct call *request, size_t index) {
@@ -387,7 +379,7 @@ static struct job *create_job(struct slices *s, const struct call *request, size
     sliced_init(&job->run, &call, bound->run, s->spare ? s->spare : fiber_create());
     s->spare = NULL;
     job->session = request->session;
-    job->request = s->requests;
+    job->ticket = order_ticket(s->exec, request->session);
     job->index = index;
     job->is_replica_read = s->keyspace->follows;
     map_init(&job->sources, s->keyspace->watched.seed);
@@ -395,26 +387,13 @@ static struct job *create_job(struct slices *s, const struct call *request, size
     return job;
 }
 
-/* Returns whether the request has to wait, for its new jobs or for its turn. A command of a transaction gets
- * no job if an earlier one writes its sources. */
+/* Returns whether the request has to wait for its new jobs. */
 static bool begin_jobs(struct slices *s, struct call *request) {
-    struct claims written = {0};
-    size_t chosen[JOBS_MAX], count = 0;
+    size_t chosen[JOBS_MAX], count = choose_commands(s, request, chosen);
     bool is_exec = request->spec->id == CMD_EXEC, waits = false;
-    for (size_t i = 0; i < commands_in(request); i++) {
-        struct call call = command_at(request, i);
-        if (call.spec->id == CMD_SELECT) break;
-        if (count < JOBS_MAX && is_long(s, &call) && !(i && reads_claimed(&written, &call))) {
-            if (must_queue(s, &call)) return true;
-            if (settle_sources(&call)) chosen[count++] = i;
-        }
-        claim_writes(&written, &call);
-    }
     uint64_t until = moment_in(s, FIRST_SLICE_US);
-    s->requests++;
     for (size_t i = 0; i < count; i++) {
         struct job *job = create_job(s, request, chosen[i]);
-        job->claims = written;
         run_slice(s, job, until);
         waits |= computes(job) || s->mode >= SLICES_ALL;
         if (waits || is_exec) watch_sources(s, job); /* otherwise nothing runs before its handler */
@@ -424,35 +403,11 @@ static bool begin_jobs(struct slices *s, struct call *request) {
     return waits;
 }
 
-/* Gives the session the jobs that were begun for this request, and no others. Returns one of them. If a
- * source has expired, the request begins again. That could be endless for the many keys of a pattern. */
-static struct job *adopt_jobs(struct slices *s, const struct call *request) {
-    struct job *found = NULL;
-    bool has_expired = false;
-    JOBS_EACH(job, s) {
-        if (is_for(job, request) && (found == NULL || job->session)) found = job;
-    }
-    JOBS_EACH(job, s) {
-        if (found && job->request == found->request && is_for(job, request)) {
-            job->session = request->session;
-            has_expired |= job->is_ready && !job->has_patterns && job->run.due_ms <= request->now_ms;
-        } else if (job->session == request->session) {
-            abandon(job);
-        }
-    }
-    JOBS_EACH(job, s) {
-        if (has_expired && job->session == request->session) destroy_job(s, job);
-    }
-    return has_expired ? NULL : found;
-}
-
-static void leave_jobs(void *exec, struct session *session) {
+static void abandon_jobs(void *exec, struct session *session) {
     struct slices *s = ((struct exec *)exec)->slices;
     if (s == NULL) return;
     JOBS_EACH(job, s) {
-        if (job->session != session) continue;
-        job->session = NULL;
-        if (job->is_replica_read) abandon(job);
+        if (job->session == session) abandon(job);
     }
 }
 
@@ -471,21 +426,21 @@ static bool may_begin(const struct slices *s, const struct call *request) {
 }
 
 static __attribute__((noinline)) struct exec_verdict admit_long(struct slices *s, struct call *request) {
-    const struct job *own = may_begin(s, request) ? adopt_jobs(s, request) : NULL;
+    const struct job *own = may_begin(s, request) ? job_for(s, request) : NULL;
+    if (own == NULL) abandon_jobs(s->exec, request->session);
     bool waits = own && !own->is_ready;
     if (own == NULL && may_begin(s, request) && has_long_command(s, request) &&
         !cold_values_are_kept_for(s->exec, request->session)) {
-        if (call_request_bytes(request) > RESENT_BYTES && exec_halt_wait(request)) return EXEC_TAKE;
-        waits = begin_jobs(s, request);
+        if (exec_halt_wait(request)) return EXEC_TAKE;
+        waits = must_wait_to_begin(s, request) || begin_jobs(s, request);
     }
     if (waits) {
         hold_session(s->exec, HOOK_SLICED_KEYS, request);
-        if (request->session->flags & SESSION_HALTED) leave_jobs(s->exec, request->session);
         return EXEC_TAKE;
     }
     JOBS_EACH(job, s) {
         if (job->session != request->session) continue;
-        if (computes(job) || !may_begin(s, request)) abandon(job);
+        must(!computes(job));
         job->is_spent = true;
         stop_holding(s, job);
     }
@@ -498,20 +453,18 @@ static struct exec_verdict admit(void *slices, struct call *request) {
 }
 
 static void on_refused(void *slices, const struct call *call) {
-    JOBS_EACH(job, (struct slices *)slices) {
-        if (job->session == call->session) abandon(job);
-    }
+    abandon_jobs(((struct slices *)slices)->exec, call->session);
 }
 
 /* --- completing --- */
 
-static __attribute__((noinline)) bool complete(struct slices *s, struct call *call) {
-    if (call->flags & CALL_IN_SCRIPT || s->keyspace->borrowed) return false;
+static bool complete(struct slices *s, struct call *call) {
     JOBS_EACH(job, s) {
         if (job->session != call->session || !job->is_spent || !sliced_matches(&job->run, call)) continue;
         list_remove(&job->link); /* it may write its own source */
         release_sources(s, job);
         s->exec->cycles -= job->run.cycles; /* for the statistics and the slow log */
+        s->completed_cycles += job->run.cycles;
         bool is_done = sliced_complete(&job->run, call);
         destroy_job(s, job);
         return is_done;
@@ -519,15 +472,42 @@ static __attribute__((noinline)) bool complete(struct slices *s, struct call *ca
     return false;
 }
 
-static void run_or_complete(struct call *call) {
-    const struct bound *bound = call->module;
-    call->module = bound->module;
-    if (unlikely(!list_empty(&bound->slices->jobs)) && complete(bound->slices, call)) return;
+static void run_at_once(const struct bound *bound, struct call *call) {
     if (long_command_may_await_values(call) && !call->keyspace->unit.in_exec &&
         cold_values_may_repeat(bound->slices->exec, call))
         exec_trial_run_for_values(bound->slices->exec, call, bound->run);
     else
         bound->run(call);
+}
+
+/* No other request has changed its keys while it kept its place, so it runs at the time at which it began. */
+static int64_t time_of(const struct slices *s, const struct call *request) {
+    JOBS_EACH(job, s) {
+        if (job->session == request->session && !job->run.is_outdated && has_kept_place(s, job))
+            return job->run.call.now_ms;
+    }
+    return request->now_ms;
+}
+
+static __attribute__((noinline)) void run_beside_jobs(const struct bound *bound, struct call *call) {
+    struct slices *s = bound->slices;
+    int64_t now_ms = s->keyspace->now_ms;
+    uint64_t cycles_before = s->completed_cycles;
+    if (!(call->flags & CALL_IN_EXEC)) s->keyspace->now_ms = call->now_ms = time_of(s, call);
+    if (!complete(s, call)) run_at_once(bound, call);
+    s->keyspace->now_ms = call->now_ms = now_ms;
+    if (call->spec->id != CMD_EXEC) return;
+    s->exec->cycles -= s->completed_cycles - cycles_before;
+    s->exec->nested_cycles += s->completed_cycles - cycles_before;
+}
+
+static void run_or_complete(struct call *call) {
+    const struct bound *bound = call->module;
+    call->module = bound->module;
+    if (likely(list_empty(&bound->slices->jobs)) || call->flags & CALL_IN_SCRIPT || call->keyspace->borrowed)
+        run_at_once(bound, call);
+    else
+        run_beside_jobs(bound, call);
 }
 
 /* --- turns --- */
@@ -542,26 +522,24 @@ static struct job *next_to_run(const struct slices *s) {
     return s->mode == SLICES_PAUSE ? NULL : next;
 }
 
-static bool request_computes(const struct slices *s, uint64_t request) {
+static bool request_computes(const struct slices *s, const struct session *session) {
     JOBS_EACH(job, s) {
-        if (job->request == request && computes(job)) return true;
+        if (job->session == session && computes(job)) return true;
     }
     return s->mode == SLICES_PAUSE;
 }
 
-/* A request that waits for something else keeps its result, but holds no writer. So there is no deadlock. */
+/* A request that has left the queue keeps its result, but holds no writer. So there is no deadlock. */
 static void review(struct slices *s, struct job *job) {
-    int64_t now_ms = s->keyspace->now_ms;
     if (job->is_spent) {
         if (!computes(job)) destroy_job(s, job);
     } else if (!job->is_ready) {
-        job->is_ready = !request_computes(s, job->request);
-        job->ready_ms = now_ms;
-        if (job->is_ready && job->session && slices_hold_session(s->exec, job->session))
+        job->is_ready = !request_computes(s, job->session);
+        if (job->is_ready && hook_holds(s->exec, HOOK_SLICED_KEYS, job->session))
             exec_resume_held(job->session);
-    } else if (now_ms > job->ready_ms + GRACE_MS || now_ms < job->ready_ms) {
+    } else if (!has_kept_place(s, job)) {
         stop_holding(s, job);
-        if (job->session == NULL || !(job->session->flags & SESSION_HELD)) destroy_job(s, job);
+        if (!(job->session->flags & SESSION_HELD)) destroy_job(s, job);
     }
 }
 
@@ -571,28 +549,20 @@ void slices_step(struct exec *x, int64_t slice_us) {
     s->turn++;
     if (next) run_slice(s, next, moment_in(s, slice_us));
     JOBS_EACH(job, s) review(s, job);
-    if (s->recent_turns && --s->recent_turns == 0) {
-        s->recent = (struct claims){0};
-        s->must_release = true;
-    }
-    s->must_release |= s->followed != s->keyspace->follows;
+    s->must_redirect |= s->followed != s->keyspace->follows;
     s->followed = s->keyspace->follows;
-    bool releases = s->must_release; /* then one more turn is needed, for blocked commands */
-    if (releases) {
-        s->must_release = s->is_crowded = false;
-        hold_release(x, HOOK_SLICED_KEYS);
-    }
-    if (s->listens && list_empty(&s->jobs) && s->recent_turns == 0 && !releases) {
-        feed_remove(s->keyspace, &s->listener);
-        s->listens = false;
-    }
+    bool releases = (s->rest_turns && --s->rest_turns == 0) || s->must_release || s->must_redirect;
+    if (releases) hold_release(x, HOOK_SLICED_KEYS); /* then one more turn is needed, for blocked commands */
+    if (s->must_redirect) hold_release(x, HOOK_ORDER);
+    s->must_release = s->must_redirect = false;
+    if (list_empty(&s->jobs) && s->rest_turns == 0 && !releases) set_listening(s, false);
 }
 
 int64_t slices_next_due_us(const struct exec *x) {
     const struct slices *s = x->slices;
     if (s == NULL || likely(!s->listens && list_empty(&s->jobs))) return MODULE_IDLE;
-    bool has_work = s->must_release || s->recent_turns || list_empty(&s->jobs);
-    return has_work || next_to_run(s) ? 0 : GRACE_MS * 1000 / 10;
+    bool has_work = s->must_release || s->must_redirect || s->rest_turns || list_empty(&s->jobs);
+    return has_work || next_to_run(s) ? 0 : REVIEW_US;
 }
 
 /* --- setup --- */
@@ -613,10 +583,10 @@ void slices_start(struct exec *x, bool measured) {
     list_init(&s->jobs);
     size_t count = 0;
     for (unsigned id = 0; id < CMD_COUNT; id++)
-        count += long_command_is_known(command_by_id(id));
+        count += may_be_long(command_by_id(id));
     struct bound *bound = s->bound = mem_alloc(count * sizeof(*bound));
     for (unsigned id = 0; id < CMD_COUNT; id++) {
-        if (!long_command_is_known(command_by_id(id))) continue;
+        if (!may_be_long(command_by_id(id))) continue;
         *bound = (struct bound){s, x->handlers[id].run, x->handlers[id].module};
         x->handlers[id].run = run_or_complete;
         x->handlers[id].module = bound++;
@@ -624,14 +594,14 @@ void slices_start(struct exec *x, bool measured) {
     exec_add_hook(x, &(struct exec_hook){HOOK_SLICED_KEYS, s, is_active, hold_writer, .holds_blocked = true});
     exec_add_hook(x, &(struct exec_hook){HOOK_SLICES, s, .admit = admit, .commands = may_be_long,
                                          .on[EXEC_REFUSED] = on_refused});
-    exec_on_session_gone(x, leave_jobs, x);
+    exec_on_session_gone(x, abandon_jobs, x);
 }
 
 void slices_stop(struct exec *x) {
     struct slices *s = x->slices;
     if (s == NULL) return;
     JOBS_EACH(job, s) destroy_job(s, job);
-    if (s->listens) feed_remove(s->keyspace, &s->listener);
+    set_listening(s, false);
     for (unsigned id = 0; id < CMD_COUNT; id++) {
         if (x->handlers[id].run != run_or_complete) continue;
         const struct bound *bound = x->handlers[id].module;

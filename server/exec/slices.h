@@ -1,4 +1,4 @@
-/* Runs long commands in slices, while their requests and the writers of their sources are held
+/* Runs long commands in slices, while their requests and all that conflict with them are held
  * (docs/internals/slices.md). */
 #ifndef TORC_EXEC_SLICES_H
 #define TORC_EXEC_SLICES_H

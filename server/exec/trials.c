@@ -3,6 +3,7 @@
 #include "server/exec/cold_values.h"
 #include "server/exec/exec_int.h"
 #include "server/exec/halt.h"
+#include "server/exec/order.h"
 #include "server/keyspace/request/undo.h"
 #include "server/keyspace/request/unit.h"
 
@@ -35,7 +36,7 @@ struct saved_count {
 
 void trials_save_count(struct exec *x, uint64_t *count) {
     const struct trial *t = x->keyspace->trial;
-    if (t && t->may_await_values)
+    if (t && t->may_repeat)
         buf_append(&x->trials.counts, &(struct saved_count){count, *count}, sizeof(struct saved_count));
 }
 
@@ -68,21 +69,34 @@ void exec_trial_begin(struct exec *x) {
     undo_begin(x->keyspace, &x->trials.current);
     buf_recycle(&x->trials.counts);
     x->trials.begun++;
+    x->trials.awaits_turn = false;
 }
 
 static void begin(struct exec *x, bool is_needed, bool may_repeat) {
     exec_trial_begin(x);
-    x->trials.current.may_await_values = may_repeat;
+    x->trials.current.may_repeat = may_repeat;
     x->trials.current.is_optional = !is_needed;
     x->trials.current.stops_at_damage = true;
     if (may_repeat) save_totals(x);
 }
 
+bool exec_may_repeat_scripts(const struct exec *x) {
+    return unlikely(x->keyspace->disk != NULL || !order_is_empty(x));
+}
+
+bool exec_trial_may_hold(const struct exec *x, const struct call *request) {
+    return x->keyspace->trial == NULL && x->keyspace->borrowed == NULL && x->running == request->session &&
+           !call_is_never_held(request) && !(request->session->flags & SESSION_INTERNAL);
+}
+
 static bool begin_for(struct exec *x, const struct call *call, bool is_needed, bool may_repeat) {
     bool meets_disk = unlikely(x->keyspace->disk != NULL) && cold_values_want_trial(x, call);
-    if (is_needed || meets_disk)
-        begin(x, is_needed, meets_disk && may_repeat && cold_values_may_repeat(x, call));
-    return is_needed || meets_disk;
+    may_repeat &= unlikely(keyspace_has_cold_values(x->keyspace))
+                      ? cold_values_may_repeat(x, call)
+                      : !order_is_empty(x) && exec_trial_may_hold(x, call);
+    if (!is_needed && !meets_disk && !may_repeat) return false;
+    begin(x, is_needed, may_repeat);
+    return true;
 }
 
 bool exec_trial_begin_for(struct exec *x, const struct call *call, bool may_repeat) {
@@ -107,8 +121,8 @@ void exec_trial_run_for_values(struct exec *x, struct call *call, command_handle
 void exec_trial_forgo_repeat(struct exec *x) {
     struct trial *t = x->keyspace->trial;
     if (likely(t == NULL)) return;
-    t->may_await_values = false;
-    t->stopped |= t->awaits_disk;
+    t->may_repeat = false;
+    t->stopped |= t->must_repeat;
 }
 
 void exec_trial_forgo_undo(struct exec *x) {
@@ -142,8 +156,10 @@ static bool can_be_undone(const struct call *call) {
 }
 
 void exec_trial_before_command(struct exec *x, const struct call *call) {
-    const struct trial *t = x->keyspace->trial;
-    if (t == NULL || !(t->may_await_values || t->is_optional)) return;
+    struct trial *t = x->keyspace->trial;
+    if (t == NULL || !(t->may_repeat || t->is_optional)) return;
+    if (t->may_repeat && !t->failed && call->flags & CALL_IN_SCRIPT && order_stops_script(x, call))
+        t->failed = t->stopped = t->must_repeat = x->trials.awaits_turn = true;
     save_command_counts(x, &x->stats[call->spec->id]);
     if (!can_be_undone(call)) exec_trial_forgo_undo(x);
 }
@@ -169,11 +185,14 @@ void exec_trial_refuse(struct exec *x, struct call *call, struct resp_mark mark)
     const char *error = buf_cstr(&x->trials.current.error);
     bool is_final = strncmp(error, TRIAL_NOT_LOCAL, strlen(TRIAL_NOT_LOCAL)) != 0;
     resp_truncate(call->reply, mark);
-    if (x->trials.current.awaits_disk) {
+    if (x->trials.current.must_repeat) {
         restore_counts(&x->trials.counts);
         x->stats[call->spec->id].calls--; /* this run is about to be counted */
         x->totals.commands--;
-        cold_values_repeat(x, call);
+        if (x->trials.awaits_turn)
+            order_hold_script(x, call);
+        else
+            cold_values_repeat(x, call);
         return;
     }
     if (!is_final && exec_halt(call)) return;

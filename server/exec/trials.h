@@ -53,4 +53,10 @@ void exec_trial_stop(struct exec *x, const char *error);
 void exec_note_wanted_pin(struct exec *x, const struct pin *pin);
 struct trial_stats exec_trial_stats(const struct exec *x);
 
+/* Whether a script with undeclared keys may have to be undone and held, for the disk or an earlier request.
+ */
+bool exec_may_repeat_scripts(const struct exec *x);
+/* Whether a trial that begins now could end with a hold of this request. */
+bool exec_trial_may_hold(const struct exec *x, const struct call *request);
+
 #endif

@@ -204,6 +204,9 @@ struct keyspace {
      * and may be NULL. */
     bool (*flushed)(void *owner, struct call *call);
     void *flushed_owner;
+    /* Set while a long command runs, for which time stands still: whether it may need this key. */
+    bool (*is_key_needed)(void *owner, struct slice key);
+    void *needed_owner;
     bool active_expire;            /* off by DEBUG SET-ACTIVE-EXPIRE 0, and on replicas */
     uint64_t machine_bytes;        /* the memory of the machine or container; 0 in a simulation */
     struct lent_limit *lent;       /* borrowed: replaces maxmemory (evict.h); NULL: the limit is fixed */
@@ -314,6 +317,10 @@ static inline bool keyspace_key_awaits_pin(const struct keyspace *ks, int db, st
 static inline bool keyspace_keeps_key(const struct keyspace *ks, int db, struct slice key) {
     return keyspace_key_is_moving(ks, db, key) || keyspace_key_is_locked(ks, db, key) ||
            keyspace_key_awaits_pin(ks, db, key);
+}
+/* The same for active expiry and for scans. */
+static inline bool keyspace_spares_key(const struct keyspace *ks, int db, struct slice key) {
+    return keyspace_keeps_key(ks, db, key) || (ks->is_key_needed && ks->is_key_needed(ks->needed_owner, key));
 }
 
 #endif

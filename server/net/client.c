@@ -141,6 +141,7 @@ static void check_output_limit(struct session *s) {
 const struct session_ops client_session_ops = {.output_pending = output_pending,
                                                .close = close_session,
                                                .resume = resume,
+                                               .input_behind = client_input_behind,
                                                .check_output_limit = check_output_limit};
 
 /* --- life --- */

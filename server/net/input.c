@@ -18,6 +18,7 @@
 #include "common/base/clock.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "server/exec/order.h"
 #include "server/net/net_int.h"
 #include "server/types/string/string.h"
 #include <string.h>
@@ -147,6 +148,7 @@ void client_input_free(struct client *c) {
 }
 
 static void drop_input(struct client *c) {
+    order_leave(c->net->exec, &c->session);
     return_seg(c);
     if (c->state & CLIENT_FILLING) return; /* the stream still writes into it; freed on closing */
     query_free(c);
@@ -252,6 +254,7 @@ static bool receive_in_place(struct client *c, size_t len, struct slice start) {
         client_close_soon(c, NULL);
         return false;
     }
+    order_leave(c->net->exec, &c->session); /* it has no whole request, and this one bypasses the query */
     add_large(c->query, heap);
     memcpy(heap->bytes, start.ptr, start.len);
     resp_parser_detach(&c->query->parser, heap->bytes);
@@ -330,6 +333,17 @@ void client_input_ready(struct client *c) {
     if (!list_linked(&c->input)) list_append(&net->input, &c->input);
 }
 
+static struct slice input_from(const struct client *c, bool in_query, size_t pos) {
+    return in_query ? (struct slice){c->query->bytes + pos, c->query->len - pos}
+                    : (struct slice){c->seg.bytes + pos, c->seg.len - pos};
+}
+
+struct slice client_input_behind(struct session *s, const struct exec_request *r) {
+    const struct client *c = client_of(s);
+    must(c->net->in_batch);
+    return input_from(c, !(c->state & CLIENT_HAS_SEG), c->net->ends[r - c->net->requests]);
+}
+
 void client_received(struct client *c, struct io_buf buf) {
     struct net *net = c->net;
     must(!net->in_batch);
@@ -352,6 +366,9 @@ void client_received(struct client *c, struct io_buf buf) {
             io_stream_recv_pause(&c->stream);
         client_memory_changed(c);
     }
+    if (unlikely(c->session.flags & SESSION_QUEUED))
+        order_input_grew(net->exec, &c->session, input_from(c, c->query, c->query ? c->query->pos : 0),
+                         buf.len);
     if (unlikely(c->session.multi != NULL) && over_query_limit(c, 0)) return;
     client_input_ready(c);
 }
@@ -409,6 +426,7 @@ static bool may_run(struct client *c) {
         stash(c);
         if (s->flags & SESSION_BLOCKED) return false;
         c->state |= CLIENT_CLOGGED;
+        order_leave(c->net->exec, s);
         note_ahead_bytes(c);
         (may_send_ahead(c) ? io_stream_recv_resume : io_stream_recv_pause)(&c->stream);
         return false;

@@ -45,9 +45,9 @@ def test_blocking_pop_takes_no_later_job(sandbox, processes, requests):
     store(client, "k", 64, LARGE)  # so that no buffer has the list any more
     (server.folder / "reads-stall").touch()
     replies = send_and_finish(sandbox, entrance, requests)
-    client.lpush("jobs", "job")
+    pushed = send_and_finish(sandbox, server, ["LPUSH jobs job"])
     (server.folder / "reads-stall").unlink()
-    assert b"job" not in replies.read()
+    assert b"job" not in replies.read() and pushed.read() == b":1\r\n"
     assert (client.llen("jobs"), client.llen("cold")) == (1, len(requests))
 
 

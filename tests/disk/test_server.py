@@ -406,12 +406,12 @@ WAITERS = {
 
 
 def with_cold_keys(server, client):
-    client.mset({"cold:1": TEXT, "cold:2": TEXT})
+    client.mset({"cold:1": TEXT, "cold:2": TEXT, "cold:other": TEXT})
     client.hset("cold:hash", mapping={"next": 1, "text": TEXT})
     client.rpush("cold:list", TEXT, TEXT)
     direct = server.client()
     direct.config_set("disk-spill-all", "yes")
-    wait_until(lambda: field(direct, "disk_keys") >= 4 and field(direct, "disk_written_bytes") and field(direct, "disk_buffer_bytes") == 0,
+    wait_until(lambda: field(direct, "disk_keys") >= 5 and field(direct, "disk_written_bytes") and field(direct, "disk_buffer_bytes") == 0,
                "all values are on disk")
     direct.config_set("disk-spill-all", "no")
     (server.folder / "reads-stall").touch()
@@ -426,7 +426,7 @@ def test_stalled_read_delays_no_other_client(sandbox, waiter):
     for request in requests:
         connection.send(*request)
     wait_until(lambda: field(client, "disk_reads"), "a read has begun")
-    assert client.set("other", 1) and client.exists("cold:1") and client.type("cold:hash") == b"hash" and client.ttl("cold:2") == -1
+    assert client.set("other", 1) and client.type("cold:other") == b"string" and client.ttl("cold:other") == -1
     (server.folder / "reads-stall").unlink()
     assert [connection.read() for _ in requests][-1] == last_reply
     assert field(client, "disk_blocking_reads") == 0
@@ -452,7 +452,7 @@ def test_atomic_request_waits_for_its_index(sandbox, command, form):
     for request in requests:
         connection.send(*request)
     wait_until(lambda: "waiting_for_hold" in client.info("clients"), "the request waits")
-    assert not client.exists("runs")
+    assert client.set("other", 1)
     (server.folder / "reads-stall").unlink()
     before, reply, after = [connection.read() for _ in requests][-1]
     assert (before, after, field(client, "disk_blocking_reads")) == (1, 2, 0) and repr(reply).startswith(INDEX_READERS[command])
@@ -550,7 +550,7 @@ def test_script_across_shards_goes_through_more_keys_than_fit(sandbox, tags):
         assert field(server.client(), "used_memory_peak") < 20 * MB and field(server.client(), "disk_blocking_reads") == 0
 
 
-def test_watch_holds_while_a_script_waits(sandbox):
+def test_writer_of_a_watched_key_waits_behind_a_script(sandbox):
     server = stalling_server(sandbox, "--maxdisk", "100mb")
     client, connection = server.client(), server.connect()
     with_cold_keys(server, client)
@@ -558,9 +558,11 @@ def test_watch_holds_while_a_script_waits(sandbox):
     for request in requests:
         connection.send(*request)
     wait_until(lambda: field(client, "disk_reads"), "a read has begun")
-    client.set("hot", "changed")
+    writer = server.connect()
+    writer.send("SET", "hot", "changed")
+    wait_until(lambda: field(client, "blocked_clients") == 2, "the later write waits")
     (server.folder / "reads-stall").unlink()
-    assert [connection.read() for _ in requests][-1] is None and not client.exists("runs")
+    assert [connection.read() for _ in requests][-1] == [TEXT] and writer.read() == b"OK"
 
 
 def test_stalled_read_delays_no_other_client_of_a_proxy(sandbox):

@@ -36,17 +36,20 @@ COMMANDS = [
 ]
 # What another client sends while the command is under way, and whether that has to wait.
 DISTURBANCES = [
-    ("TYPE a; SET other 1; MEMORY PURGE", False),
+    ("FCALL counted_del 0", False),
+    ("TYPE other; SET other 1; MEMORY PURGE", False),
     ("SET a 1", True),
     ("MULTI; SELECT 0; RENAME a b; EXEC", True),
     ("FLUSHALL", True),
     ("SWAPDB 0 1", True),
-    ("EVAL redis.call('del','a') 0", False),
-    ("EVAL redis.call('mset','w1000',5,'d',1) 0", False),
-    ("EVAL redis.call('flushall') 0", False),
-    ("EVAL redis.call('swapdb',0,1) 0", False),
-    ("CONFIG SET maxmemory 1; DBSIZE; CONFIG SET maxmemory 0", False),
+    ("EVAL redis.call('del','a') 0", True),
+    ("EVAL redis.call('mset','w1000',5,'other',1) 0", False),
+    ("EVAL redis.call('flushall') 0", True),
+    ("EVAL redis.call('swapdb',0,1) 0", True),
+    ("CONFIG SET maxmemory 1; PING; CONFIG SET maxmemory 0", False),
 ]
+# A function with a variable cannot be undone, so it cannot wait for a key that it has not declared.
+LIBRARY = "#!lua name=counted\nlocal n = 0 redis.register_function('counted_del', function() n = n + 1 redis.call('del', 'a') end)"
 OPTIONS = ("--enable-debug-command", "yes", "--set-max-intset-entries", 8, "--hash-max-listpack-entries", 8, "--list-max-listpack-size", 8,
            "--maxmemory-policy", "allkeys-lru", "--maxmemory-eviction-tenacity", 100, "--repl-diskless-sync-delay", 0, "--save", "")
 
@@ -77,11 +80,13 @@ def test_every_command_with_every_disturbance(sandbox):
     admin, client, other, copy = server.connect(), server.connect(), server.connect(), replica.connect()
     reference = sandbox.server(*OPTIONS).connect()
     reference.run("DEBUG", "SLICES", "NONE")
+    for connection in admin, reference:
+        connection.run("FUNCTION", "LOAD", LIBRARY)
     for disturbance, waits in DISTURBANCES[::-1]:
         for kind, text in COMMANDS:
             fill(admin, kind)
             commands, others = parse(text, fill(reference, kind)), parse(disturbance)
-            is_later = waits and not (text.startswith("RESTORE") and "a" in disturbance.split())
+            is_later = waits and not (text.startswith("RESTORE") and "a" in disturbance.replace("'", " ").split())
             admin.run("DEBUG", "SLICES", "PAUSE")
             send_held(admin, client, commands)
             if is_later:
@@ -103,14 +108,14 @@ def test_every_command_with_every_disturbance(sandbox):
 
 # What the client sends before ZUNIONSTORE in MULTI, what happens meanwhile, and a part of EXEC's reply.
 @pytest.mark.parametrize("before, meanwhile, expected", [
-    ("WATCH d", "SET d 1", "None"),
+    ("SET w 1 PX 1000; WATCH w", "DEBUG SLEEP 1.1; DEBUG SLEEP 0.1", "[400]"),
     ("PING", "SAVE", "[400]"),
-    ("PEXPIRE a 200", "DEBUG SLEEP 0.21", "[300]"),
+    ("PEXPIRE a 1000", "DEBUG SLEEP 1.1", "[400]"),
     ("PING", "CLIENT PAUSE 150 WRITE", "[400]"),
     ("PING", "CONFIG SET min-replicas-to-write 1", "NOREPLICAS"),
     ("PING", "REPLICAOF 127.0.0.1 %(port)d", "READONLY"),
 ])
-def test_the_state_at_the_end_decides(sandbox, before, meanwhile, expected):
+def test_the_time_at_the_start_and_the_role_at_the_end_decide(sandbox, before, meanwhile, expected):
     server = sandbox.server(*OPTIONS)
     admin, client = server.connect(), server.connect()
     fill(admin, "zset")
@@ -124,11 +129,11 @@ def test_scans_leave_a_due_source_to_its_command(sandbox):
     server = sandbox.server(*OPTIONS)
     admin, client = server.connect(), server.connect()
     fill(admin, "set")
-    send_held(admin, client, parse("DEBUG SLICES PAUSE; PEXPIRE a 100; SUNIONCARD 2 a b"))
+    send_held(admin, client, parse("DEBUG SLICES PAUSE; PEXPIRE a 1000; SUNIONCARD 2 a b"))
     count = admin.run("DBSIZE")
     wait_until(lambda: admin.run("SCAN", 0)[1] == [b"b"], "the source is due")
     assert replies(admin, parse("RANDOMKEY; DBSIZE; DEBUG SLICES ALL"))[:2] == [b"b", count]
-    assert [client.read() for _ in range(3)][-1] == 300
+    assert [client.read() for _ in range(3)][-1] == 400
 
 
 def test_writes_run_once_although_their_clients_hang_up(sandbox):
@@ -161,7 +166,7 @@ def test_held_writes_run_although_their_client_resets(sandbox, half_closes):
     writer.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     writer.file.close()
     writer.socket.close()
-    assert [admin.run("SCARD", "a") for _ in range(3)] == [200] * 3  # meanwhile, the server sees the reset
+    assert [admin.run("SCARD", "b") for _ in range(3)] == [300] * 3  # meanwhile, the server sees the reset
     admin.run("DEBUG", "SLICES", "ALL")
     wait_until(lambda: b"cmd=blpop" not in (listed := admin.run("CLIENT", "LIST")) and b"flags=b" not in listed and admin.run("EXISTS", "done"),
                "the writes have run, and the client is closed")
@@ -177,10 +182,10 @@ def test_a_refused_exec_releases_the_writers_of_its_sources(sandbox):
     send_held(admin, writer, parse("SADD a new"), 2)
     replies(admin, parse("ACL SETUSER default -exec; DEBUG SLICES ALL"))
     assert "EXECABORT" in str(read_or_error(client))
-    assert [admin.run("SCARD", "a") for _ in range(5)][-1] == 201  # each request takes a turn
+    assert admin.run("SCARD", "a") == 201
 
 
-def test_a_series_of_long_commands_does_not_starve_a_writer(sandbox):
+def test_a_writer_waits_only_for_the_long_commands_that_came_before_it(sandbox):
     server = sandbox.server(*OPTIONS)
     admin, client = server.connect(), server.connect()
     fill(admin, "set")
@@ -188,7 +193,7 @@ def test_a_series_of_long_commands_does_not_starve_a_writer(sandbox):
     send_held(admin, client, parse("SUNIONCARD 2 a b") * 3)
     send_held(admin, server.connect(), parse("SINTERSTORE a a b"), 2)
     admin.run("DEBUG", "SLICES", "ALL")
-    assert [client.read() for _ in range(3)] == [400, 300, 300]
+    assert [client.read() for _ in range(3)] == [400] * 3 and client.run("SUNIONCARD", 2, "a", "b") == 300
 
 
 def test_a_read_on_a_replica_never_holds_the_stream(sandbox):
@@ -259,8 +264,12 @@ def test_other_clients_of_a_proxy_go_on(sandbox):
     assert b"keyspace_hits:1\r" in admin.run("INFO", "stats")
     writer.send("SREM", "{t}a", "absent")
     crosser.socket.sendall(b"".join(map(encode, parse("MULTI; SADD {t}a new; INCR a; INCR b; EXEC"))))
-    assert replies(bystander, parse("INCR {t}other; SCARD {t}a; EXISTS {t}d")) == [1, 600, 0]
+    scanners = [deployment.proxy.connect() for _ in range(3)]
+    for scanner, command in zip(scanners, parse("KEYS {t}d; DBSIZE; SCAN 0 COUNT 1000")):
+        scanner.send(*command)
+    assert [bystander.run("INCR", "{t}other") for _ in range(20)][-1] == 20
     admin.run("DEBUG", "SLICES", "ALL")
+    assert scanners[0].read() == [b"{t}d"] and scanners[1].read() >= 3 and len(scanners[2].read()) == 2
     assert [client.read(), client.read(), writer.read()] == [600, 600, 0]
     assert [crosser.read() for _ in range(5)][-1] == [1, 1, 1]
 
@@ -341,6 +350,6 @@ def test_a_held_exec_after_watch_runs_although_its_client_resets(sandbox):
     client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))  # as with unread replies
     client.file.close()
     client.socket.close()
-    assert [other.run("SCARD", "a") for _ in range(3)] == [600] * 3  # meanwhile, the proxy sees the reset
+    assert [other.run("SCARD", "b") for _ in range(3)] == [0] * 3  # meanwhile, the proxy sees the reset
     admin.run("DEBUG", "SLICES", "ALL")
     wait_until(lambda: other.run("SCARD", "a") == 601, "the transaction has run")

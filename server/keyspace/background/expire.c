@@ -56,7 +56,7 @@ static void sift(void *arg, void *item) {
     if (!has_work(s, e)) {
         sift_bound(s, entry_deadline(e));
         sift_bound(s, value_next_deadline(e));
-    } else if (keyspace_keeps_key(s->db->keyspace, s->db->number, entry_key(e)) || entry_is_in_use(e)) {
+    } else if (keyspace_spares_key(s->db->keyspace, s->db->number, entry_key(e)) || entry_is_in_use(e)) {
         sift_bound(s, s->now_ms); /* it comes up again when this unit is over */
     } else if (s->due_count < DUE_STACK) {
         s->due[s->due_count++] = e;

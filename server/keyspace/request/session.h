@@ -12,6 +12,7 @@
 
 struct call;
 struct database;
+struct exec_request;
 struct session;
 
 /* There is room for 64, so keep them in a uint64_t, and clear one with `&= ~(uint64_t)FLAG`. */
@@ -35,6 +36,7 @@ enum session_flags {
     SESSION_NO_TOUCH = 1u << 16,
     SESSION_UNIX = 1u << 17,
     SESSION_READONLY = 1u << 18, /* READONLY: a replica serves its reads instead of redirecting them */
+    SESSION_QUEUED = 1u << 19,   /* it is in the queue of server/exec/order.h */
     SESSION_GATED = 1u << 20,    /* replies are held back by the commit gate */
     SESSION_HELD =
         1u
@@ -81,6 +83,8 @@ struct session_ops {
     void (*resume)(struct session *s);
     /* Called while a long reply is written: closes the session if its output exceeds its limit. */
     void (*check_output_limit)(struct session *s);
+    /* The bytes that have been received behind this request of the running batch. */
+    struct slice (*input_behind)(struct session *s, const struct exec_request *r);
     /* A replayed command, also one inside EXEC, has just replied with an error. */
     void (*command_failed)(const struct call *call);
 };

@@ -54,10 +54,10 @@ struct awaited {
 };
 
 bool trial_await_value(struct trial *t, struct database *db, struct slice key) {
-    if (t == NULL || !t->may_await_values) return t && t->failed;
+    if (t == NULL || !t->may_repeat) return t && t->failed;
     buf_append(&t->awaited, &(struct awaited){db, key.len}, sizeof(struct awaited));
     buf_append_slice(&t->awaited, key);
-    return t->failed = t->awaits_disk = true;
+    return t->failed = t->must_repeat = true;
 }
 
 const char *trial_note_damage(struct trial *t, const char *error) {

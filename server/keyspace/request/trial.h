@@ -28,15 +28,15 @@ struct undo_step {
 };
 
 struct trial {
-    bool failed;           /* it will be undone */
-    bool stopped;          /* … and no further command is to run */
-    bool undoing;          /* the steps are running, and leave no new ones */
-    bool may_await_values; /* its request can wait for values on disk, and run again */
-    bool stops_at_damage;  /* it is undone if such a value cannot be read */
-    bool is_optional;      /* it has begun only for those two, so it may end early */
-    bool awaits_disk;      /* it has failed for such values, or for an index that has yet to read some */
-    struct buf awaited;    /* those values' keys */
-    struct buf error;      /* why it has stopped; empty if it only lacks keys */
+    bool failed;          /* it will be undone */
+    bool stopped;         /* … and no further command is to run */
+    bool undoing;         /* the steps are running, and leave no new ones */
+    bool may_repeat;      /* its request can wait for values on disk or for its turn, and run again */
+    bool stops_at_damage; /* it is undone if such a value cannot be read */
+    bool is_optional;     /* it has begun only for those two, so it may end early */
+    bool must_repeat;     /* it has failed for such values, for an index that needs some, or for its turn */
+    struct buf awaited;   /* those values' keys */
+    struct buf error;     /* why it has stopped; empty if it only lacks keys */
     struct buf deferred;
     struct undo_step *latest; /* owned */
     struct map by_key;        /* the latest step of each key; after an UNDO_VALUE it needs no further ones */

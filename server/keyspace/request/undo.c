@@ -6,7 +6,7 @@
 
 void undo_begin(struct keyspace *ks, struct trial *t) {
     must(ks->trial == NULL && ks->unit.in_exec && t->latest == NULL);
-    t->failed = t->stopped = t->undoing = t->may_await_values = t->is_optional = t->awaits_disk = false;
+    t->failed = t->stopped = t->undoing = t->may_repeat = t->is_optional = t->must_repeat = false;
     t->stops_at_damage = false;
     buf_recycle(&t->awaited);
     buf_clear(&t->error);

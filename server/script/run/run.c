@@ -179,7 +179,7 @@ static void end_period(struct runner *r) {
 static void serve_others(struct runner *r) {
     const struct borrowed_keys *borrowed = r->parts.keyspace->borrowed;
     if (r->looks_ahead &&
-        r->parts.keyspace->trial->awaits_disk) { /* it could not be repeated after yielding */
+        r->parts.keyspace->trial->must_repeat) { /* it could not be repeated after yielding */
         end_period(r);
         return;
     }
@@ -518,6 +518,8 @@ int run_command(lua_State *L, bool raise) {
     if (unlikely(call.keyspace->disk != NULL) && error == NULL) {
         follow_variables(r, L);
         error = cold_values_load(r->parts.exec, &call);
+    } else if (unlikely(call.keyspace->trial != NULL) && error == NULL) {
+        exec_trial_before_command(r->parts.exec, &call);
     }
     if (trial_has_failed(call.keyspace)) follow_failed_trial(r, L);
     if (error) {
@@ -780,9 +782,9 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     }
     /* No trial can undo what a function does to its library's variables. */
     bool may_repeat =
-        likely(call->keyspace->disk == NULL) || q->eval || !upvalues_hold_data(q->vm->L, q->function);
+        q->eval || !exec_may_repeat_scripts(r->parts.exec) || !upvalues_hold_data(q->vm->L, q->function);
     if (!may_repeat) exec_trial_forgo_repeat(r->parts.exec);
-    if ((!may_repeat && trial_has_failed(call->keyspace) && call->keyspace->trial->awaits_disk) ||
+    if ((!may_repeat && trial_has_failed(call->keyspace) && call->keyspace->trial->must_repeat) ||
         (unlikely(call->keyspace->borrowed != NULL) && !prepare_for_rounds(call->keyspace->borrowed, q))) {
         resp_null(call->reply);
         return;
