@@ -301,7 +301,7 @@ static void cmd_keys(struct call *call) {
                                      .replaced = keys_replaced,
                                      .slots_changed = keys_slots_changed};
     feed_listen(call->keyspace, &k->feed);
-    task_start(call->keyspace, &k->task, call->session);
+    task_take_over(call, &k->task);
 }
 
 const struct command_binding scan_bindings[] = {

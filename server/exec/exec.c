@@ -248,7 +248,12 @@ static inline __attribute__((always_inline)) void run(struct exec *x, struct cal
     x->cycles = now;
     if (unlikely(call->reply->chunk_bytes > SHORT_REPLIES_BYTES || call->reply->discards))
         long_replies_settle(x, call, output_before);
-    if (unlikely(call->flags & (CALL_BLOCKED | CALL_AGAIN))) { /* counted once, when it is answered */
+    if (unlikely(call->flags &
+                 (CALL_BLOCKED | CALL_AGAIN | CALL_HAS_TASK))) { /* counted once, when it is answered */
+        if (call->flags & CALL_HAS_TASK) {
+            stats_follow_task(x, call, took);
+            return;
+        }
         took = call->session->wait->blocked->cycles += took;
         if (call->flags & CALL_BLOCKED) {
             if (!(call->flags & CALL_AGAIN)) hooks_notify(x, EXEC_BLOCKS, call);

@@ -281,6 +281,8 @@ uint64_t multi_exec_flags(const struct session *s, uint64_t exec_flags);
 
 /* --- stats.c --- */
 void stats_deinit(struct exec *x);
+/* The handler has started a task, after `took` cycles. The command is counted when that ends. */
+void stats_follow_task(struct exec *x, const struct call *call, uint64_t took);
 
 /* Without cluster mode: whether the session's proxy, if any, sends both keys to one server under every map.
  */

@@ -33,7 +33,7 @@ void long_replies_settle(struct exec *x, struct call *call, size_t output_before
     if (call->reply != &s->reply || s->reply.limit_mb) return;
     if (s->reply.discards || keeps_too_many_values(x, call)) {
         wait_cancel(s->wait);
-        call->flags &= ~(uint32_t)CALL_BLOCKED;
+        call->flags &= ~(uint32_t)(CALL_BLOCKED | CALL_HAS_TASK);
         resp_truncate(&s->reply, resp_mark_at(&s->reply, output_before));
         session_refuse_reply(x->keyspace, s);
     }

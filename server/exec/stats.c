@@ -2,6 +2,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "server/exec/exec_int.h"
+#include "server/keyspace/request/task.h"
 
 /* As Redis: beyond this many different codes something is wrong with the errors, not with the clients. */
 #define ERROR_CODES_MAX 128
@@ -136,4 +137,37 @@ void exec_register_info(void *x, struct info_registry *registry) {
     };
     for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++)
         info_register(registry, &sections[i], x);
+}
+
+/* --- commands that a task finishes --- */
+
+struct followed_task {
+    struct task_meter meter;
+    struct exec *exec;
+    struct call call;
+    uint32_t errors_before;
+    struct slice words[]; /* and then their bytes */
+};
+
+/* A halted request is sent again, and counted then. */
+static void count_task(struct task_meter *meter) {
+    struct followed_task *f = LIST_OWNER(meter, struct followed_task, meter);
+    if (!(f->call.session->flags & SESSION_HALTED))
+        exec_count(f->exec, &f->call, meter->cycles, f->call.reply->error_count != f->errors_before);
+    mem_free(f);
+}
+
+void stats_follow_task(struct exec *x, const struct call *call, uint64_t took) {
+    size_t bytes = (size_t)call->argc * sizeof(struct slice);
+    for (int i = 0; i < call->argc; i++)
+        bytes += call->argv[i].len;
+    struct followed_task *f = mem_alloc(sizeof(*f) + bytes);
+    *f = (struct followed_task){{took, count_task}, x, *call, call->reply->error_count};
+    char *at = (char *)(f->words + call->argc);
+    for (int i = 0; i < call->argc; at += call->argv[i++].len)
+        f->words[i] = (struct slice){memcpy(at, call->argv[i].ptr, call->argv[i].len), call->argv[i].len};
+    f->call.argv = f->words;
+    f->call.hashes = KEY_HASHES_NONE;
+    f->call.reply_bytes = 0;
+    ((struct task *)call->session->wait->owner)->meter = &f->meter;
 }

@@ -136,7 +136,7 @@ void cmd_client_list(struct call *call) {
     }
     note_argv(call, true);
     if (l->count > LIST_AT_ONCE_MAX && !(call->flags & CALL_IN_EXEC)) {
-        task_start(call->keyspace, &l->task, call->session);
+        task_take_over(call, &l->task);
         return;
     }
     while (!list_step(&l->task, call->keyspace)) {

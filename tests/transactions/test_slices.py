@@ -247,6 +247,27 @@ def test_a_read_on_a_replica_never_holds_the_stream(sandbox):
     assert replies(admin, parse("REPLICAOF NO ONE; DEBUG SLICES ALL; SCARD d"))[2] == client.read() == 400
 
 
+@pytest.mark.parametrize("text, names", [
+    ("KEYS *:12345*", ["keys"]), ("SORT a ALPHA STORE d", ["sort"]), ("MULTI; SORT a ALPHA STORE d; EXEC", ["sort", "exec"]),
+    ("TS.MRANGE - + AGGREGATION max 100000 FILTER k=v", ["ts.mrange"])])
+def test_a_command_is_counted_once_with_its_whole_time(sandbox, text, names):
+    """The control is the same command in a script, where it runs at once."""
+    server = sandbox.server(*OPTIONS, "--slowlog-log-slower-than", 0, "--busy-reply-threshold", 0)
+    client, command = server.connect(), max(parse(text), key=len)
+    write = {"KEYS": "'SET', 'key:' .. i, i", "SORT": "'RPUSH', 'a', i", "TS.MRANGE": "'TS.ADD', i % 500, i, i, 'LABELS', 'k', 'v'"}[command[0]]
+    client.run("EVAL", "for i = 1, 300000 do redis.call(%s) end" % write, 0)
+
+    def counts(commands):
+        replies(client, parse("CONFIG RESETSTAT; SLOWLOG RESET") + commands)
+        return [server.info("commandstats").get("cmdstat_" + name) for name in names]
+
+    at_once_us = min(counts([("EVAL", "redis.call(unpack(ARGV))", 0, *command)])[0]["usec"] for _ in range(3))
+    sliced = counts(parse(text))
+    assert all(count["calls"] == 1 and count["usec"] > at_once_us / 20 for count in sliced), (sliced, at_once_us)
+    logged = [entry[2] for entry in client.run("SLOWLOG", "GET", -1) if entry[3] == [word.encode() for word in command]]
+    assert logged == [pytest.approx(sliced[0]["usec"], abs=2)]
+
+
 def test_a_long_string_is_compressed_in_blocks(sandbox):
     client, value = sandbox.server().connect(), b"".join(b"line %d" % i for i in range(120000))
     payload = replies(client, [("SET", "a", value), ("DUMP", "a")])[1]

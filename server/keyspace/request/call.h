@@ -33,6 +33,7 @@ enum call_flags {
     CALL_IN_SCRIPT = 1 << 5,  /* a script calls it */
     CALL_COUNTED = 1 << 6,    /* set by the handler: it counted the errors that it replied */
     CALL_PROBE = 1 << 7,      /* a question to a hook: the command will not run */
+    CALL_HAS_TASK = 1 << 8,   /* set by task_take_over: the task will answer */
 };
 
 struct call {

@@ -1,15 +1,22 @@
 /* See task.h. */
 #include "server/keyspace/request/task.h"
+#include "common/base/clock.h"
 #include "server/keyspace/request/wait.h"
 
 static void cancel(struct wait *w) {
     struct task *task = w->owner;
+    if (task->meter) task->meter->ended(task->meter);
     task->cancel(task, w->keyspace);
 }
 
 void task_start(struct keyspace *ks, struct task *task, struct session *s) {
     task->session = s;
     wait_begin(ks, s, (struct wait){WAIT_FOR_TASK, !task->has_effects, task, &ks->tasks, .ended = cancel});
+}
+
+void task_take_over(struct call *call, struct task *task) {
+    task_start(call->keyspace, task, call->session);
+    call->flags |= CALL_HAS_TASK;
 }
 
 bool task_make_room(struct keyspace *ks, struct task *task, size_t more) {
@@ -43,7 +50,12 @@ bool task_step(struct keyspace *ks) {
     if (w == NULL) return false;
     struct task *task = w->owner;
     struct resp_mark before = resp_mark(&w->session->reply);
-    if (!task->step(task, ks)) return true;
+    struct task_meter *meter = task->meter;
+    uint64_t began = clock_cycles();
+    bool is_done = task->step(task, ks);
+    if (meter) meter->cycles += clock_cycles() - began;
+    if (!is_done) return true;
+    if (meter) meter->ended(meter);
     w->ended = NULL; /* it has freed itself */
     wait_answered(w, before);
     return wait_first(&ks->tasks);

@@ -6,12 +6,19 @@
 #define TORC_KEYSPACE_TASK_H
 
 #include "common/base/working_memory.h"
-#include "server/keyspace/request/session.h"
+#include "server/keyspace/request/call.h"
 #include <stdbool.h>
 
 struct keyspace;
 
+/* Gathers the time of a task's steps, for the statistics of its command. */
+struct task_meter {
+    uint64_t cycles;
+    void (*ended)(struct task_meter *meter); /* after the reply, or when the task is cancelled */
+};
+
 struct task {
+    struct task_meter *meter; /* set by dispatch; may be NULL */
     struct session *session;
     struct working_share memory; /* the task releases it before it frees itself */
     bool has_effects;            /* otherwise it is restartable (wait.h) */
@@ -25,6 +32,8 @@ struct task {
 
 /* Takes the task; the session is blocked from now on. */
 void task_start(struct keyspace *ks, struct task *task, struct session *s);
+/* The same for the rest of a command, which is counted when the task ends. */
+void task_take_over(struct call *call, struct task *task);
 /* A task that fits alone must not fail for the memory of later ones. True: these were restarted. */
 bool task_make_room(struct keyspace *ks, struct task *task, size_t more);
 /* Runs one step of the task that waits longest; false if no task can go on. */

@@ -197,7 +197,7 @@ static void cmd_memory_purge(struct call *call) {
                              .compactor = sys->compactor,
                              .sample = &sys->memory_sample,
                              .freed_goal = reaper_freed(reaper) + reaper_pending(reaper)};
-    task_start(call->keyspace, &p->task, call->session);
+    task_take_over(call, &p->task);
 }
 
 /* --- BIGKEYS, HOTKEYS --- */

@@ -528,7 +528,7 @@ static void cmd_query(struct call *call) {
     q->argument_bytes = hold(q);
     while (!run_slice(q, call->keyspace, call->reply)) {
         if (!q->may_wait) continue;
-        task_start(call->keyspace, &q->task, call->session);
+        task_take_over(call, &q->task);
         return;
     }
 }
