@@ -13,7 +13,7 @@ static void each(void *keyspace, state_visitor *visit, void *arg) {
     struct buf text = {0};
     for (const struct hash_template *t = NULL; (t = hash_templates_next(registry, t, awaits_keys)) != NULL;) {
         buf_clear(&text);
-        template_encode(t, &text);
+        template_encode(t, awaits_keys, &text);
         visit(arg, &templates_state, buf_slice(&text));
     }
     buf_deinit(&text);

@@ -479,7 +479,7 @@ static size_t hash_effort(const struct entry *e) {
 
 static bool hash_release(struct entry *e, size_t *budget) {
     if (hash_is_shared(e)) {
-        template_release(hash_shared_template(e));
+        hash_shared_release(e);
         return true;
     }
     struct field_deadlines *d = field_deadlines_of(&hash_large(e)->table);
@@ -508,7 +508,7 @@ static size_t hash_memory(const struct entry *e, size_t samples) {
 
 static struct entry *hash_copy(const struct entry *e, struct slice key, int64_t deadline_ms) {
     struct items *items = NULL;
-    if (hash_is_shared(e)) template_hold(hash_shared_template(e));
+    if (hash_is_shared(e)) hash_shared_hold(e);
     if (!hash_is_small(e)) {
         const struct table *t = &hash_large(e)->table;
         items = items_copy(hash_large(e), &field_items);

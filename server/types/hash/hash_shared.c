@@ -39,9 +39,47 @@ size_t hash_shared_count(const struct entry *e) {
     return view_of(e).count;
 }
 
-struct hash_template *hash_shared_template(const struct entry *e) {
-    return view_of(e).template;
+/* --- holding the template --- */
+
+/* A hash without fields is about to be deleted, and is not counted. */
+static inline bool is_subset(const struct view *v) {
+    return v->count < v->template->count && v->count > 0;
 }
+
+static void count_subset(const struct view *v, int change) {
+    struct subset_counts *counts = v->template->subsets;
+    __atomic_add_fetch(&counts->hashes, (uint32_t)change, __ATOMIC_RELAXED);
+    for (unsigned i = 0; i < v->count; i++)
+        __atomic_add_fetch(&counts->with_name[v->numbers[i]], (uint32_t)change, __ATOMIC_RELAXED);
+}
+
+/* A subset becomes another of the same template. Atomic changes are dear, so equal names are skipped. */
+static void recount_subset(const struct view *old, const struct field_list *now) {
+    uint32_t *with_name = old->template->subsets->with_name;
+    unsigned kept = 0;
+    for (unsigned i = 0; i < old->count; i++) {
+        if (kept < now->count && now->numbers[kept] == old->numbers[i])
+            kept++;
+        else
+            __atomic_sub_fetch(&with_name[old->numbers[i]], 1, __ATOMIC_RELAXED);
+    }
+    for (unsigned i = kept; i < now->count; i++)
+        __atomic_add_fetch(&with_name[now->numbers[i]], 1, __ATOMIC_RELAXED);
+}
+
+void hash_shared_hold(const struct entry *e) {
+    struct view v = view_of(e);
+    template_hold(v.template);
+    if (is_subset(&v)) count_subset(&v, 1);
+}
+
+void hash_shared_release(const struct entry *e) {
+    struct view v = view_of(e);
+    if (is_subset(&v)) count_subset(&v, -1);
+    template_release(v.template);
+}
+
+/* --- reading --- */
 
 static inline struct slice name_at(const struct view *v, unsigned position) {
     return template_name(v->template, v->numbers ? v->numbers[position] : position);
@@ -54,8 +92,6 @@ static inline int position_of(const struct view *v, struct slice field) {
     const uint8_t *found = memchr(v->numbers, number, v->count);
     return found ? (int)(found - v->numbers) : -1;
 }
-
-/* --- reading --- */
 
 bool hash_shared_get(const struct entry *e, struct slice field, char *scratch, struct slice *value) {
     struct view v = view_of(e);
@@ -136,7 +172,6 @@ static struct entry *draft_write(const struct draft *d, struct hash_template *t,
     char *payload = entry_payload(e);
     uint64_t word = (uintptr_t)t | (d->fields.is_numbered ? NUMBERED : 0);
     must(word >> 8 * ADDRESS_BYTES == 0);
-    template_hold(t);
     memcpy(payload, &word, ADDRESS_BYTES);
     if (d->fields.is_numbered) {
         payload[ADDRESS_BYTES] = (char)d->fields.count;
@@ -162,8 +197,14 @@ static bool draft_store(struct draft *d, struct hash_templates *registry, struct
                         struct entry **e) {
     struct hash_template *t = choose_template(registry, &d->fields, entry_key(*e), own);
     if (t == NULL) return false;
-    if (hash_is_shared(*e)) template_release(hash_shared_template(*e)); /* the registry still holds it */
+    struct view old = hash_is_shared(*e) ? view_of(*e) : (struct view){0};
+    bool stays_subset = old.template == t && is_subset(&old) && d->fields.count && d->fields.count < t->count;
+    if (stays_subset)
+        recount_subset(&old, &d->fields);
+    else if (old.template)
+        hash_shared_release(*e); /* the registry still holds the template */
     *e = draft_write(d, t, entry_reshape(*e, ENC_COMPRESSED, draft_payload_bytes(d)));
+    if (!stays_subset) hash_shared_hold(*e);
     return true;
 }
 
@@ -178,7 +219,9 @@ struct entry *hash_shared_create(struct hash_templates *registry, struct slice k
     for (size_t i = 0; i < count; i++)
         if (!draft_add_value(&d, pairs[2 * i + 1])) return NULL;
     size_t bytes = draft_payload_bytes(&d);
-    return draft_write(&d, t, entry_create(VALUE_HASH, ENC_COMPRESSED, key, ENTRY_NO_DEADLINE, NULL, bytes));
+    struct entry *e = entry_create(VALUE_HASH, ENC_COMPRESSED, key, ENTRY_NO_DEADLINE, NULL, bytes);
+    hash_shared_hold(draft_write(&d, t, e));
+    return e;
 }
 
 struct entry *hash_share(struct hash_templates *registry, struct entry *e) {
@@ -198,7 +241,7 @@ struct entry *hash_share(struct hash_templates *registry, struct entry *e) {
 struct entry *hash_unshare(struct entry *e) {
     char lp[SHARED_LISTPACK_BYTES_MAX];
     hash_shared_to_listpack(e, lp);
-    template_release(hash_shared_template(e));
+    hash_shared_release(e);
     e = entry_reshape(e, ENC_LISTPACK, listpack_lean_bytes(lp));
     listpack_to_lean(entry_payload(e), lp);
     return e;

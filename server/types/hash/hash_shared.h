@@ -16,8 +16,9 @@
 static inline bool hash_is_shared(const struct entry *e) {
     return entry_encoding(e) == ENC_COMPRESSED;
 }
-/* The hash holds it. */
-struct hash_template *hash_shared_template(const struct entry *e);
+/* A hash holds its template. Call these for a copy of its payload, and before a payload goes. */
+void hash_shared_hold(const struct entry *e);
+void hash_shared_release(const struct entry *e);
 
 /* NULL if such a hash is not shared. */
 struct entry *hash_shared_create(struct hash_templates *registry, struct slice key, const struct slice *pairs,

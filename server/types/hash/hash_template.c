@@ -2,8 +2,8 @@
  * differ cost nothing. Frequent names get a template. Each template in a bucket triples the sightings that
  * the next one needs, so rare names cannot crowd out common ones, and the registry stays bounded.
  *
- * A template stays in the registry while any hash uses it. Its encoding is has_subsets and then the names, as
- * in common/base/fields.h. */
+ * A template stays in the registry while any hash uses it. Its encoding is whether it has subsets, and then
+ * the names, as in common/base/fields.h. */
 #include "server/types/hash/hash_template.h"
 #include "common/base/fields.h"
 #include "common/base/mem.h"
@@ -31,7 +31,7 @@ struct superset {
 struct hash_templates {
     size_t bytes; /* of the templates */
     unsigned sweep_at;
-    struct buf supersets; /* the templates with has_subsets */
+    struct buf supersets; /* the templates with subsets */
     struct hash_template *buckets[BUCKETS];
     struct sighting sightings[SIGHTINGS];
 };
@@ -42,12 +42,18 @@ static size_t template_bytes(const struct hash_template *t) {
     return (size_t)(t->names + t->starts[t->count] - (const char *)t);
 }
 
+static size_t subsets_bytes(const struct hash_template *t) {
+    return sizeof(*t->subsets) + t->count * sizeof(*t->subsets->with_name);
+}
+
 static uint64_t hashes_of(const struct hash_template *t) {
     return __atomic_load_n(&t->holders, __ATOMIC_RELAXED) - 1;
 }
 
 void template_release(struct hash_template *t) {
-    if (__atomic_sub_fetch(&t->holders, 1, __ATOMIC_ACQ_REL) == 0) mem_free_sized(t, template_bytes(t));
+    if (__atomic_sub_fetch(&t->holders, 1, __ATOMIC_ACQ_REL) > 0) return;
+    if (t->subsets) mem_free_sized(t->subsets, subsets_bytes(t));
+    mem_free_sized(t, template_bytes(t));
 }
 
 static void spell_out_base(struct field_list *list) {
@@ -131,7 +137,8 @@ struct hash_templates *hash_templates_create(void) {
 
 static void drop(struct hash_templates *registry, struct hash_template **link) {
     struct hash_template *t = *link;
-    if (t->has_subsets) {
+    if (t->subsets) {
+        registry->bytes -= subsets_bytes(t);
         struct superset *s = (void *)registry->supersets.ptr;
         while (s->template != t)
             s++;
@@ -211,8 +218,9 @@ static uint64_t filter_bit(struct slice name) {
 }
 
 static void allow_subsets(struct hash_template *t) {
-    if (t->has_subsets) return;
-    t->has_subsets = true;
+    if (t->subsets) return;
+    t->subsets = mem_zalloc(subsets_bytes(t));
+    t->registry->bytes += subsets_bytes(t);
     struct superset s = {0, t};
     for (unsigned i = 0; i < t->count; i++)
         s.filter |= filter_bit(template_name(t, i));
@@ -260,10 +268,22 @@ struct template_totals hash_templates_totals(const struct hash_templates *regist
     return totals;
 }
 
-void template_encode(const struct hash_template *t, struct buf *out) {
-    fields_put_number(out, t->has_subsets);
+static bool name_is_used(const struct hash_template *t, unsigned number) {
+    return t->subsets == NULL || __atomic_load_n(&t->subsets->with_name[number], __ATOMIC_RELAXED) ||
+           __atomic_load_n(&t->subsets->hashes, __ATOMIC_RELAXED) < hashes_of(t);
+}
+
+void template_encode(const struct hash_template *t, bool with_adopted, struct buf *out) {
+    struct field_list used;
+    field_list_init(&used, NULL);
     for (unsigned i = 0; i < t->count; i++)
-        fields_put_bytes(out, template_name(t, i));
+        if ((with_adopted && t->sweeps_kept) || name_is_used(t, i))
+            field_list_add(&used, template_name(t, i));
+    /* A copy merges templates with equal names. It must get the order that needs no numbers here. */
+    const struct hash_template *equal = hash_templates_find(t->registry, &used);
+    fields_put_number(out, t->subsets != NULL);
+    for (unsigned i = 0; i < used.count; i++)
+        fields_put_bytes(out, equal ? template_name(equal, i) : used.names[i]);
 }
 
 void hash_templates_adopt(struct hash_templates *registry, struct slice text) {

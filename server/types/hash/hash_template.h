@@ -20,15 +20,21 @@
 #define TEMPLATE_SIGHTINGS_MIN 8
 #endif
 
+/* The hashes that have only some of a template's names. The counts are atomic, and may wrap. */
+struct subset_counts {
+    uint32_t hashes;
+    uint32_t with_name[];
+};
+
 struct hash_template {
     uint64_t holders; /* atomic: its hashes, and the registry */
     uint64_t signature;
     struct hash_templates *registry;
-    struct hash_template *next; /* in its bucket of the registry */
-    uint16_t sweeps_kept;       /* it stays for so many, although no hash uses it */
-    bool has_subsets;           /* a hash has used it for only some of its names */
-    uint8_t *index;             /* by open addressing: the number of a name plus one, or 0 */
-    char *names;                /* a run of listpack elements */
+    struct hash_template *next;    /* in its bucket of the registry */
+    struct subset_counts *subsets; /* owned; NULL until a hash uses only some of its names */
+    uint16_t sweeps_kept;          /* it stays for so many, although no hash uses it */
+    uint8_t *index;                /* by open addressing: the number of a name plus one, or 0 */
+    char *names;                   /* a run of listpack elements */
     uint8_t count, index_mask;
     uint16_t starts[]; /* of each name's element, and then the end of the last */
 };
@@ -102,7 +108,8 @@ struct hash_template *hash_templates_cover(struct hash_templates *registry, stru
  * still await their hashes. */
 const struct hash_template *hash_templates_next(const struct hash_templates *registry,
                                                 const struct hash_template *t, bool with_adopted);
-void template_encode(const struct hash_template *t, struct buf *out);
+/* Leaves out the names that no hash has, but with `with_adopted` not those of an adopted template. */
+void template_encode(const struct hash_template *t, bool with_adopted, struct buf *out);
 /* Adds an encoded template, whose hashes will arrive. An invalid text is ignored. */
 void hash_templates_adopt(struct hash_templates *registry, struct slice text);
 

@@ -1,4 +1,5 @@
 /* Shared hashes against listpacks that get the same changes, and what sharing costs and saves. */
+#include "common/base/fields.h"
 #include "common/base/mem.h"
 #include "server/types/hash/hash_deadlines.h"
 #include "server/types/hash/hash_shared.h"
@@ -57,6 +58,18 @@ static void expect_equal(struct entry *e, struct entry *twin) {
     value_free(copy);
 }
 
+/* `e` is the only shared hash. */
+static void expect_only_names_of(const struct entry *e) {
+    struct buf text = {0};
+    template_encode(hash_templates_next(sharing.templates, NULL, false), false, &text);
+    struct fields in = {.rest = buf_slice(&text)};
+    size_t count = 0;
+    for (fields_number(&in, 1); in.rest.len; count++)
+        assert_true(hash_deadline(e, fields_bytes(&in), &(int64_t){0}));
+    assert_int_equal(count, hash_count(e));
+    buf_deinit(&text);
+}
+
 /* Names repeat, a few are integers, and a few values pass the limits of the shared and the small form. */
 static size_t draw_pairs(struct slice pairs[6]) {
     static char room[6][NAME_BYTES], text[VALUE_MAX + 100];
@@ -95,6 +108,7 @@ static void test_a_shared_hash_equals_a_listpack(void **state) {
             twin = change(twin, kind, pairs, count, &plain, &twin_changed);
             assert_int_equal(changed, twin_changed);
             expect_equal(e, twin);
+            if (hash_is_shared(e) && hash_count(e)) expect_only_names_of(e);
             shared += hash_is_shared(e);
         }
         value_free(e);
