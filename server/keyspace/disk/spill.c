@@ -15,8 +15,8 @@
 #include "server/keyspace/disk/residents.h"
 #include "server/keyspace/hiding.h"
 #include "server/value/cold_record.h"
-#include "server/value/compressed.h"
 #include "server/value/in_use.h"
+#include "server/value/type.h"
 #include "server/value/value_walk.h"
 #include <sys/param.h>
 
@@ -63,7 +63,7 @@ static enum spill_result spill(struct disk *d, const struct located *key) {
     }
     /* It comes back uncompressed, and may not share its field names again. */
     if (entry_encoding(e) == ENC_COMPRESSED)
-        memory = slab_good_size(entry_size(e) - entry_payload_size(e) + compressed_len(e));
+        memory = slab_good_size(entry_size(e) - entry_payload_size(e) + type_of(e)->compression.length(e));
     disk_send_away(d, key, place, MAX(memory, record.len));
     return SPILL_GOES_ON;
 }
