@@ -5,6 +5,7 @@
 #include "common/metrics/data_size.h"
 #include "ctl/core/address.h"
 #include "ctl/core/progress.h"
+#include <sys/param.h>
 
 #define TOLERANCE_SHARE 32
 #define TOLERANCE_BYTES ((uint64_t)256 << 10)
@@ -200,9 +201,11 @@ bool room_check_result(struct shards *s) {
     for (struct shard *sh = s->all; sh < s->all + s->count; sh++) {
         char amount[PROGRESS_TEXT_MAX], allowed[PROGRESS_TEXT_MAX];
         uint64_t limit = present_limit(sh), used = room_used(sh);
-        uint64_t margin = shard_number(sh, "compression_margin_bytes");
-        if (limit == 0 || used + margin <= limit || shard_number(sh, "disk_makes_room")) continue;
-        progress_amount(PROGRESS_BYTES, used + margin, amount);
+        /* Only data that has reached the limit uses any of the margin, and `used` leaves that part out. */
+        uint64_t margin = used > limit / 100 * 99 ? shard_number(sh, "compression_margin_bytes") : 0;
+        uint64_t total = MIN(used + margin, shard_number(sh, "used_memory"));
+        if (limit == 0 || total <= limit || shard_number(sh, "disk_makes_room")) continue;
+        progress_amount(PROGRESS_BYTES, total, amount);
         progress_amount(PROGRESS_BYTES, limit, allowed);
         if (used > limit && (margin || evicts(sh) || !room_is_enough(limit, used)))
             return ctl_error(s->ctl, "%s uses %s, but its limit is %s, so it will %s", sh->place->address,

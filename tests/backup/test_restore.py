@@ -63,6 +63,16 @@ def test_a_full_server_takes_its_own_backup(sandbox, rng, shape, policy, cluster
     assert server.run("DBSIZE") == int(saved.split()[1])
 
 
+def test_a_server_with_room_is_not_called_full(sandbox):
+    """The data ends closer to the limit than the margin of a copy is wide."""
+    source = sandbox.server()
+    folder = backup_of(sandbox, source, [("SETRANGE", n, 8000, "x") for n in range(2500)])
+    target = sandbox.server()
+    succeed(sandbox, target, "restore", folder)
+    target.run("CONFIG", "SET", "maxmemory", target.info("memory")["used_memory"] + 5 * MB // 2)
+    assert "is full" not in succeed(sandbox, target, "restore", folder, "--data-only")
+
+
 def test_restored_hashes_still_share_their_names(sandbox, rng):
     """Each has lost other fields, so the names cannot be learned from the keys. With their own names they would not fit."""
     names = ["settings.notifications.by_email.weekly_digest.topic_%d" % i for i in range(100)]
