@@ -54,6 +54,22 @@ bool rights_read_key(const struct acl_user *u, struct slice key) {
     return false;
 }
 
+void rights_describe_keys(const struct acl_user *u, struct buf *out) {
+    for (size_t i = 0; i < u->selector_count; i++) {
+        if (!u->selectors[i]->databases.limited) selector_describe_keys(u->selectors[i], out);
+        buf_append_str(out, " ");
+    }
+}
+
+bool rights_restrict_keys(const struct acl_user *u) {
+    bool has_keys = false;
+    for (size_t i = 0; i < u->selector_count; i++) {
+        if (selector_reads_all_keys(u->selectors[i])) return false;
+        has_keys |= u->selectors[i]->all_keys || u->selectors[i]->keys.count > 0;
+    }
+    return has_keys;
+}
+
 static bool serves_query(const struct selector *s, const struct query_rights *q) {
     const struct slice argv[] = {SLICE(""), q->index};
     if (!allowed_has(&s->commands, command_by_id(q->command), argv, q->index.ptr ? 2 : 1) &&

@@ -32,6 +32,10 @@ const char *rights_check_sort(const struct acl_user *u, const struct command_spe
 /* Whether the user's patterns let it read this key, or any key, in all databases. `u` NULL may read all. */
 bool rights_read_key(const struct acl_user *u, struct slice key);
 bool rights_read_all_keys(const struct acl_user *u);
+/* Appends a text that is equal for two users only if rights_read_key treats them alike. */
+void rights_describe_keys(const struct acl_user *u, struct buf *out);
+/* Whether it has access to certain keys or databases, but may not read all keys. */
+bool rights_restrict_keys(const struct acl_user *u);
 
 /* A query is a command that reaches keys without naming them. A selector opens its keys to it only if it also
  * allows the query, or the plain command that does the same with one key. */

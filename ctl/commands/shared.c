@@ -8,6 +8,7 @@
 #include "common/base/json.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/member_links.h"
+#include "ctl/commands/user_savings.h"
 #include <stdio.h>
 
 /* --- changes --- */
@@ -82,6 +83,8 @@ static int change_users(const struct member_links *m, const char *subcommand, in
                                   : "options must stand before 'user'; nothing was changed");
         return CTL_USAGE;
     }
+    if (strstr(subcommand, "SET") && !user_savings_confirm(m, is_role, count, args))
+        return ctl_declined(m->ctl);
     for (int i = 0; i < name_count; i++)
         texts_add(&what.names, acl_key_of(slice_of(args[i]), is_role, &key), 0);
     buf_deinit(&key);

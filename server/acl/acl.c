@@ -65,26 +65,6 @@ const struct acl_user *acl_find(const struct acl *acl, struct slice name) {
     return users_find(&acl->registry.users, name);
 }
 
-/* A user that is off counts too, because its connections stay. */
-static bool is_restricted_to_keys(const struct acl_user *user) {
-    bool has_keys = false;
-    for (size_t i = 0; i < user->selector_count; i++) {
-        if (selector_reads_all_keys(user->selectors[i])) return false;
-        has_keys |= user->selectors[i]->all_keys || user->selectors[i]->keys.count > 0;
-    }
-    return has_keys;
-}
-
-bool acl_restricts_keys(struct acl *acl) {
-    if (acl->restricts_version == acl->version) return acl->restricts_keys;
-    const struct users *users = &acl->registry.users;
-    acl->restricts_version = acl->version;
-    acl->restricts_keys = false;
-    for (size_t i = 0; i < users->count; i++)
-        acl->restricts_keys |= !acl_user_is_role(users->list[i]) && is_restricted_to_keys(users->list[i]);
-    return acl->restricts_keys;
-}
-
 const char *acl_name_of(const struct session *s) {
     return s->user ? s->user->name : "(superuser)";
 }
@@ -171,6 +151,7 @@ void acl_destroy(struct acl **acl) {
     struct acl *a = *acl;
     acl_registry_deinit(&a->registry);
     buf_deinit(&a->text);
+    buf_deinit(&a->restrictions);
     mem_free_sized(a, sizeof(*a));
     *acl = NULL;
 }

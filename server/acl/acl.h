@@ -56,8 +56,6 @@ bool acl_needs_no_password(const struct acl *acl);
 void acl_require(struct acl *acl, struct slice password);
 
 const struct acl_user *acl_find(const struct acl *acl, struct slice name); /* NULL: no such user */
-/* Whether some user has access to certain keys or databases, but may not read all keys. */
-bool acl_restricts_keys(struct acl *acl);
 const char *acl_name_of(const struct session *s);
 
 /* Runs an ACL subcommand that changes users. Another command may carry it. */

@@ -11,8 +11,8 @@ struct acl {
     struct buf text;                 /* the error text of the latest denial */
     uint64_t version;                /* raised whenever the users may have changed; never 0 */
     uint64_t digest, digest_version; /* the cache of acl_users_digest */
-    bool restricts_keys;             /* the cache of acl_restricts_keys */
-    uint64_t restricts_version;
+    struct buf restrictions;         /* the cache of restrictions.c */
+    uint64_t restrictions_digest, restrictions_version;
     void (*loaded)(void *owner); /* may be NULL */
     void *loaded_owner;
 };

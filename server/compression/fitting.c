@@ -17,16 +17,17 @@
  * The copy's dictionary comes from other samples, and may save a little less. So the copy may exceed
  * maxmemory by a margin. Afterwards the margin shrinks with the data, and to nothing within an hour.
  *
- * With COMPRESS_TO_FIT, rounds begin only when a copy is clearly too large, which shows that the original was
- * compressed. No command's value is compressed at once, so a client cannot watch its own value shrink. */
+ * A copy that is clearly too large after a round without the excluded keys shows that the original had those
+ * compressed too. The scope then becomes COMPRESS_TO_FIT, until no dictionary is left. In that scope no
+ * command's value is compressed at once, so a client cannot watch its own value shrink. */
 #include "server/compression/fitting.h"
 #include "common/base/log.h"
 #include "common/base/num.h"
 #include "common/base/slab.h"
-#include "server/acl/acl.h"
 #include "server/compression/rounds.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/background/shadow.h"
+#include "server/keyspace/databases.h"
 #include "server/value/compressed.h"
 
 #define LOADER_PERCENT  50 /* of the limit; above it, a loader compresses */
@@ -90,8 +91,18 @@ static int64_t too_large_bytes(const struct compression *c) {
            (has_loader(c) ? LOAD_BUFFER_BYTES : buffer_bytes(c) / 2);
 }
 
+/* Whether a copy that is too large would lead to COMPRESS_TO_FIT. */
+static bool may_need_excluded(const struct compression *c) {
+    return rounds_users(c) && c->margin.open;
+}
+
+static bool is_too_large(const struct compression *c) {
+    return lasting_bytes(c) > too_large_bytes(c);
+}
+
 static bool takes_arrivals(const struct compression *c) {
-    return c->scope == COMPRESS_ALL || (c->scope == COMPRESS_TO_FIT && is_copying(c));
+    return (c->scope == COMPRESS_ALL && !rounds_await_excluded(c)) ||
+           (c->scope != COMPRESS_NOTHING && is_copying(c));
 }
 
 /* Whether values are compressed as they arrive, before memory is short. That takes ten times as long as
@@ -106,7 +117,7 @@ static bool compresses_early(const struct compression *c) {
 
 /* Too few bytes are not worth a training. */
 static bool has_debt(const struct compression *c) {
-    return c->urgent.debt_bytes >= (c->encoder ? 1 : TRAINING_DATA_BYTES_MIN);
+    return c->urgent.debt_bytes >= (c->encoder || may_need_excluded(c) ? 1 : TRAINING_DATA_BYTES_MIN);
 }
 
 /* The lasting memory above which a debt starts urgent rounds. */
@@ -117,6 +128,7 @@ static int64_t debt_due_bytes(const struct compression *c) {
     if (needs_first && from > 2 * (int64_t)ROUNDS_DATA_BYTES_MIN) from = 2 * (int64_t)ROUNDS_DATA_BYTES_MIN;
     if (from < least) from = least;
     int64_t due = from + from / ARRIVAL_GROWTH_SHARE;
+    if (may_need_excluded(c) && due > too_large_bytes(c)) return too_large_bytes(c);
     return c->scope == COMPRESS_ALL || due > too_large_bytes(c) ? due : too_large_bytes(c);
 }
 
@@ -135,8 +147,8 @@ static void pay_debt(struct compression *c) {
 /* --- the margin --- */
 
 static int64_t margin_max(const struct compression *c) {
-    bool applies = c->margin.is_for_restore || c->scope == COMPRESS_TO_FIT ||
-                   (c->scope == COMPRESS_ALL && c->dictionary_count);
+    bool applies =
+        c->margin.is_for_restore || c->restrictions || (c->scope == COMPRESS_ALL && c->dictionary_count);
     const struct keyspace *ks = c->parts.keyspace;
     return applies && ks->conf.maxmemory && ks->disk_room != DISK_MAKES_ROOM
                ? rounds_percent_of_limit(c, MARGIN_PERCENT) + buffer_bytes(c)
@@ -187,6 +199,7 @@ static void end_copy(struct compression *c) {
 static bool round_is_worth_waiting_for(const struct compression *c) {
     int64_t freed_bytes = num_clamp(c->urgent.freed_bytes, 0, INT64_MAX);
     return c->phase != COMPRESSION_SWEEPING || keyspace_imports(c->parts.keyspace) ||
+           (may_need_excluded(c) && is_too_large(c)) ||
            (int64_t)c->sweep.visited <= WAITED_VISITS_MIN + freed_bytes / WAITED_BYTES_PER_VISIT;
 }
 
@@ -230,6 +243,7 @@ static size_t stored_keys(const struct keyspace *ks) {
 }
 
 static bool first_round_is_due(const struct compression *c) {
+    if (rounds_users(c) && c->urgent.loaded && c->dictionary_count == 0) return is_too_large(c);
     if (c->scope == COMPRESS_ALL) return !c->urgent.loaded || rounds_memory_is_above(c, ROUNDS_SHORT_PERCENT);
     return c->urgent.interrupted ||
            lasting_bytes(c) > (c->dictionary_count ? full_bytes(c) : too_large_bytes(c));
@@ -286,9 +300,34 @@ static bool load_has_grown(const struct compression *c) {
     return lasting_bytes(c) > full_bytes(c) && lasting_bytes(c) > next_bytes;
 }
 
+/* Clients may exceed the limit during the rounds after a load, and that must not count as part of the copy.
+ */
+static void measure_copy(struct compression *c) {
+    if (is_copying(c) || !c->margin.open)
+        c->urgent.copy_bytes = 0;
+    else if (c->urgent.copy_bytes == 0)
+        c->urgent.copy_bytes = lasting_bytes(c) + (c->urgent.running ? c->urgent.freed_bytes : 0);
+    else if (c->urgent.finished)
+        c->urgent.copy_bytes -= c->urgent.freed_bytes;
+}
+
+static void update_scope(struct compression *c) {
+    measure_copy(c);
+    if (c->urgent.finished && may_need_excluded(c) && is_too_large(c) &&
+        (is_copying(c) || c->urgent.copy_bytes > too_large_bytes(c))) {
+        c->needs_excluded = true;
+        c->urgent.start_bytes = 0; /* see load_has_grown */
+    } else if (c->needs_excluded && c->dictionary_count == 0 && !c->urgent.pending && !is_too_large(c)) {
+        c->needs_excluded = false;
+    }
+    c->urgent.finished = false;
+    rounds_check_scope(c);
+}
+
 static void follow_indexes(struct compression *c);
 
 void fitting_update(struct compression *c) {
+    update_scope(c);
     follow_indexes(c);
     watch_memory(c);
     if (fitting_is_due(c)) pay_debt(c);
@@ -348,7 +387,8 @@ void fitting_follow_file(struct compression *c) {
 
 static bool accepts(void *owner, const struct entry *e) {
     const struct compression *c = owner;
-    return takes_arrivals(c) && value_may_compress(e) && entry_encoding(e) != ENC_COMPRESSED;
+    return takes_arrivals(c) && value_may_compress(e) &&
+           (is_copying(c) || !sweep_excludes(rounds_users(c), e));
 }
 
 /* A string has arrived that may need a better dictionary, or any at all. */
@@ -361,7 +401,8 @@ static void note_debt(struct compression *c, const struct entry *e) {
 /* The key may hold another value by now. */
 static void on_arrival(void *owner, const struct table_pos *pos) {
     struct compression *c = owner;
-    if (!accepts(c, table_item(*pos))) return;
+    rounds_check_scope(c);
+    if (entry_encoding(table_item(*pos)) == ENC_COMPRESSED || !accepts(c, table_item(*pos))) return;
     note_debt(c, table_item(*pos));
     if (c->scope == COMPRESS_ALL && (compresses_early(c) || rounds_memory_is_above(c, ROUNDS_SHORT_PERCENT)))
         rounds_compress_at_once(c, pos);
@@ -411,7 +452,7 @@ static int64_t could_save(void *owner, int64_t known_bytes) {
 static size_t hidden_savings(void *owner, const struct entry *e) {
     const struct compression *c = owner;
     if (entry_encoding(e) != ENC_COMPRESSED || c->conf.mode == COMPRESSION_YES ||
-        !acl_restricts_keys(c->parts.acl))
+        acl_restrictions_digest(c->parts.acl) == 0)
         return 0;
     return slab_tight_size(entry_size(e) - entry_payload_size(e) + type_of(e)->compression.length(e)) -
            slab_tight_size(entry_size(e));

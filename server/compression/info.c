@@ -22,8 +22,8 @@ static const struct info_field fields[] = {
 };
 
 static const char *state_of(const struct compression *c) {
-    enum compression_scope scope = rounds_allowed_scope(c);
-    if (scope != COMPRESS_ALL) return scope == COMPRESS_NOTHING ? "off" : "restricted-users";
+    if (c->conf.mode == COMPRESSION_NO) return "off";
+    if (rounds_restrictions(c)) return "restricted-users";
     if (c->encoder) return "on";
     if (c->incompressible) return "incompressible";
     return c->training ? "training" : "too-little-data";

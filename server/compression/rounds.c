@@ -9,16 +9,16 @@
  * has values. After a sweep that changed little the rest is longer, so that such sweeps take about 1 % of the
  * thread.
  *
- * A sweep leaves no value with a retired dictionary, however full memory is: what the current one cannot
- * compress is decompressed. That is little, because the current one was trained on those values too.
+ * A sweep leaves only excluded keys with a retired dictionary, however full memory is: what the current one
+ * cannot compress is decompressed. That is little, because the current one was trained on those values too.
  *
  * An urgent round (fitting.c) has no survey, always trains, and compresses every string at once. Unless the
  * scope is COMPRESS_ALL, no other round compresses a string that is plain. They decompress while there is
  * room, and with COMPRESS_TO_FIT they renew the dictionary for the rest, from samples of that rest. */
 #include "server/compression/rounds.h"
 #include "common/base/log.h"
-#include "server/acl/acl.h"
 #include "server/keyspace/background/evict.h"
+#include "server/keyspace/databases.h"
 
 #define LIFETIME_PERIODS    8640 /* of a dictionary: a day */
 #define RENEWAL_TRIES       4    /* for one that is no worse; the last try is taken anyway */
@@ -68,10 +68,12 @@ static void count_own_memory(struct compression *c) {
     evict_exempt(c->parts.keyspace, &c->own_memory, bytes);
 }
 
-struct compression_totals rounds_totals(const struct compression *c) {
+static struct compression_totals totals_without(const struct compression *c,
+                                                const struct dictionary *skipped) {
     struct compression_totals t = {0};
     for (size_t i = 0; i < c->dictionary_count; i++) {
         const struct dictionary *d = c->dictionaries[i];
+        if (d == skipped) continue;
         t.strings += dictionary_values(d);
         t.original_bytes += __atomic_load_n(&d->original_bytes, __ATOMIC_RELAXED);
         t.stored_bytes += __atomic_load_n(&d->stored_bytes, __ATOMIC_RELAXED);
@@ -79,6 +81,10 @@ struct compression_totals rounds_totals(const struct compression *c) {
     /* A helper thread may be freeing values between the readings. */
     t.saved_bytes = t.original_bytes > t.stored_bytes ? t.original_bytes - t.stored_bytes : 0;
     return t;
+}
+
+struct compression_totals rounds_totals(const struct compression *c) {
+    return totals_without(c, NULL);
 }
 
 /* --- dictionaries --- */
@@ -106,6 +112,7 @@ void rounds_drop_unused(struct compression *c) {
         dictionary_release(d);
         c->dictionaries[i] = c->dictionaries[--c->dictionary_count];
     }
+    c->has_excluded &= has_retired(c);
     count_own_memory(c);
 }
 
@@ -117,11 +124,6 @@ static void retire(struct compression *c) {
 }
 
 static void adopt(struct compression *c, struct training_result result) {
-    if (c->scope == COMPRESS_TO_FIT && c->dictionary_count == 0)
-        log_warning(c->parts.log,
-                    "Strings are compressed although a user is restricted to certain keys, because the data "
-                    "that arrives would not fit otherwise. Raise maxmemory, or set string-compression to no, "
-                    "to prevent that.");
     retire(c);
     must(c->dictionary_count < COMPRESSION_DICTIONARIES_MAX);
     c->encoder = result.encoder;
@@ -142,6 +144,7 @@ static void rest(struct compression *c, int64_t for_us) {
     training_destroy(&c->training);
     count_own_memory(c);
     if (c->urgent.running && !c->urgent.tried) c->urgent.start_bytes = evict_lasting_bytes(c->parts.keyspace);
+    c->urgent.finished = c->urgent.running;
     c->urgent.running = false;
     c->phase = COMPRESSION_RESTING;
     c->rest_until_us = rounds_now_us(c) + for_us;
@@ -152,6 +155,7 @@ static void start_over(struct compression *c) {
     c->train_after_us = c->backoff_periods = 0;
     c->incompressible = c->urgent.tried = false;
     rest(c, c->period_us / 10);
+    c->urgent.finished = false;
 }
 
 /* --- sweeping --- */
@@ -172,19 +176,26 @@ static void sweep_or_rest(struct compression *c) {
     c->phase = COMPRESSION_SWEEPING;
 }
 
-/* Too little to get a new dictionary. The old ones must go all the same. */
+/* The retired dictionaries save too little to get a new one. They must go all the same. */
 static bool savings_are_small(const struct compression *c) {
-    return rounds_totals(c).saved_bytes <
+    return totals_without(c, current_dictionary(c)).saved_bytes <
            TRAINING_DATA_BYTES_MIN + (uint64_t)rounds_percent_of_limit(c, SMALL_SAVINGS_PERCENT);
+}
+
+/* A few excluded keys must not end the compression of all others. */
+static bool excluded_may_grow(const struct compression *c) {
+    return rounds_users(c) && (has_room(c) || (c->encoder && savings_are_small(c)));
 }
 
 static struct sweep_rules present_rules(const struct compression *c) {
     bool compresses = c->scope == COMPRESS_ALL || c->urgent.running;
     if (!compresses && has_room(c)) return (struct sweep_rules){.may_grow = true};
-    return (struct sweep_rules){.encoder = c->encoder,
+    return (struct sweep_rules){.users = rounds_users(c),
+                                .encoder = c->encoder,
+                                .excluded_may_grow = excluded_may_grow(c),
                                 .retry = !c->swept,
                                 .at_once = c->urgent.running,
-                                .only_compressed = !compresses,
+                                .only_compressed = !compresses || rounds_await_excluded(c),
                                 .may_grow = c->encoder || has_room(c) ||
                                             (c->scope != COMPRESS_NOTHING && savings_are_small(c))};
 }
@@ -192,6 +203,8 @@ static struct sweep_rules present_rules(const struct compression *c) {
 static void end_sweep(struct compression *c) {
     if (c->scope != COMPRESS_ALL && is_unused(c)) retire(c);
     rounds_drop_unused(c);
+    if (rounds_users(c) && has_retired(c) && !excluded_may_grow(c) && rounds_memory_is_above(c, ROOM_PERCENT))
+        c->needs_excluded = true;
     bool short_of_memory = c->scope == COMPRESS_NOTHING && has_retired(c) && !has_room(c);
     if (short_of_memory && !c->short_of_memory)
         log_warning(c->parts.log,
@@ -256,7 +269,7 @@ static bool training_is_due(const struct compression *c) {
 }
 
 static void begin_survey(struct compression *c) {
-    c->survey = (struct survey){.only_compressed = c->scope != COMPRESS_ALL};
+    c->survey = (struct survey){.only_compressed = c->scope != COMPRESS_ALL, .users = rounds_users(c)};
     c->phase = COMPRESSION_SURVEYING;
 }
 
@@ -270,6 +283,7 @@ static void begin_sampling(struct compression *c) {
 static bool has_enough_data(const struct compression *c) {
     return survey_total_bytes(&c->survey) >= ROUNDS_DATA_BYTES_MIN ||
            (rounds_memory_is_above(c, ROUNDS_SHORT_PERCENT) &&
+            (!c->survey.users || c->survey.candidate_bytes) &&
             rounds_totals(c).original_bytes >= TRAINING_DATA_BYTES_MIN);
 }
 
@@ -324,7 +338,7 @@ bool rounds_begin_urgent(struct compression *c) {
     c->load.keys = 0;
     c->load.until_us = 0;
     c->urgent.running = true;
-    c->survey = (struct survey){0};
+    c->survey = (struct survey){.users = rounds_users(c)};
     if (c->dictionary_count == COMPRESSION_DICTIONARIES_MAX)
         sweep_or_rest(c);
     else
@@ -342,33 +356,52 @@ void rounds_step(struct compression *c) {
 
 /* --- the scope --- */
 
-/* The size of a compressed value tells what the dictionary holds. So a user who may write some keys could
- * test guesses about the others, and `auto` compresses what clients write only while there is no such user.
- */
-enum compression_scope rounds_allowed_scope(const struct compression *c) {
-    if (c->conf.mode == COMPRESSION_NO) return COMPRESS_NOTHING;
-    return c->conf.mode == COMPRESSION_AUTO && acl_restricts_keys(c->parts.acl) ? COMPRESS_TO_FIT
-                                                                                : COMPRESS_ALL;
+uint64_t rounds_restrictions(const struct compression *c) {
+    return c->conf.mode == COMPRESSION_AUTO ? acl_restrictions_digest(c->parts.acl) : 0;
+}
+
+/* The present dictionary may hold parts of keys that are excluded from now on, or lack those of
+ * compressed keys that were excluded so far. */
+static void follow_restrictions(struct compression *c) {
+    c->restrictions = rounds_restrictions(c);
+    c->needs_excluded = false;
+    if (c->restrictions == 0 && !c->has_excluded) return;
+    c->has_excluded = c->restrictions && c->dictionary_count;
+    if (c->has_excluded)
+        log_warning(c->parts.log,
+                    "A user is restricted to certain keys, so only strings that all such users may read stay "
+                    "compressed. Memory use can grow by up to %llu bytes. Set string-compression to yes to "
+                    "compress all strings.",
+                    (unsigned long long)rounds_totals(c).saved_bytes);
+    retire(c);
 }
 
 void rounds_check_scope(struct compression *c) {
-    enum compression_scope scope = rounds_allowed_scope(c);
-    if (scope == c->scope) return;
-    if (c->encoder && scope == COMPRESS_TO_FIT)
-        log_warning(c->parts.log,
-                    "A user is restricted to certain keys, so string compression stops and memory "
-                    "use will grow. Set string-compression to yes to keep compressing.");
+    bool users_changed = rounds_restrictions(c) != c->restrictions;
+    if (users_changed) follow_restrictions(c);
+    enum compression_scope scope = c->needs_excluded ? COMPRESS_TO_FIT : COMPRESS_ALL;
+    if (c->conf.mode == COMPRESSION_NO) scope = COMPRESS_NOTHING;
+    if (scope == c->scope && !users_changed) return;
+    if (scope == COMPRESS_TO_FIT)
+        log_warning(
+            c->parts.log,
+            "Strings of all keys are compressed although a user is restricted to certain keys, because "
+            "the data would not fit otherwise. New writes stay uncompressed meanwhile. Raise "
+            "maxmemory, or set string-compression to yes or no.");
     c->scope = scope;
     c->short_of_memory = c->swept = false;
     c->urgent.debt_bytes = 0;
-    if (scope == COMPRESS_NOTHING) retire(c);
+    if (scope != COMPRESS_ALL) retire(c);
+    must(!rounds_users(c) || c->encoder == NULL);
     start_over(c);
 }
 
 /* --- keys that come and go --- */
 
 void rounds_compress_at_once(const struct compression *c, const struct table_pos *pos) {
-    if (c->encoder) sweep_entry(*pos, &(struct sweep_rules){.encoder = c->encoder, .at_once = true});
+    if (c->encoder)
+        sweep_entry(*pos,
+                    &(struct sweep_rules){.users = rounds_users(c), .encoder = c->encoder, .at_once = true});
 }
 
 void rounds_follow_loader(struct compression *c, const struct table_pos *pos) {
@@ -377,7 +410,7 @@ void rounds_follow_loader(struct compression *c, const struct table_pos *pos) {
     c->load.until_us = rounds_now_us(c) + ROUNDS_LOOK_US;
     if (c->load.keys++ == 0) c->load.sweep = (struct sweep){0};
     if (c->encoder) {
-        struct sweep_rules rules = {.encoder = c->encoder, .at_once = true};
+        struct sweep_rules rules = {.users = rounds_users(c), .encoder = c->encoder, .at_once = true};
         if (c->load.keys % LOAD_KEYS_PER_BUCKET == 0) sweep_step(&c->load.sweep, c->parts.keyspace, &rules);
     } else if (c->phase == COMPRESSION_SURVEYING || c->phase == COMPRESSION_SAMPLING) {
         for (int i = 0; i < LOAD_DRAWS_PER_KEY && rounds_have_steps(c) && c->phase != COMPRESSION_SWEEPING;

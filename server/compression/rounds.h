@@ -27,7 +27,17 @@ int64_t rounds_percent_of_limit(const struct compression *c, unsigned percent);
 bool rounds_memory_is_above(const struct compression *c, unsigned percent);
 struct compression_totals rounds_totals(const struct compression *c);
 
-enum compression_scope rounds_allowed_scope(const struct compression *c);
+/* The digest of the restricted users; 0 if there are none, or the option ignores them. */
+uint64_t rounds_restrictions(const struct compression *c);
+/* The users for sweep_excludes; NULL if the scope excludes no key. */
+static inline struct acl *rounds_users(const struct compression *c) {
+    return c->restrictions && c->scope == COMPRESS_ALL ? c->parts.acl : NULL;
+}
+/* Whether plain strings must wait for the excluded keys to be decompressed. If those find no room, all
+ * compressed strings get one dictionary, and a user's guess must not be among them. A copy cannot wait. */
+static inline bool rounds_await_excluded(const struct compression *c) {
+    return c->has_excluded && rounds_users(c) && !c->margin.open;
+}
 /* Brings `c->scope` up to date. */
 void rounds_check_scope(struct compression *c);
 /* Releases the retired dictionaries that have no value left. */

@@ -17,9 +17,8 @@ enum compression_mode { COMPRESSION_NO, COMPRESSION_YES, COMPRESSION_AUTO };
 /* What the option and the users allow. */
 enum compression_scope {
     COMPRESS_NOTHING,
-    COMPRESS_TO_FIT, /* only when a copy of data would exceed the memory limit: `auto` with a restricted user
-                      */
-    COMPRESS_ALL,
+    COMPRESS_TO_FIT, /* any key, but only when a copy of data would exceed the memory limit */
+    COMPRESS_ALL,    /* all keys that the users do not exclude */
 };
 
 struct compression_conf {
@@ -55,6 +54,9 @@ struct compression {
     struct evict_exemption own_memory; /* dictionaries, their encoder, and samples */
     enum compression_phase phase;
     enum compression_scope scope; /* when the option and the users were last looked at */
+    uint64_t restrictions;        /* rounds_restrictions at that time */
+    bool has_excluded;            /* retired dictionaries from before these restrictions still have values */
+    bool needs_excluded;          /* the data fits only if excluded keys are compressed too */
     bool incompressible;          /* the latest training found nothing to save */
     bool short_of_memory;         /* the latest sweep had no room to decompress */
     int64_t period_us;            /* the least time between two sweeps; all other times are multiples of it */
@@ -95,12 +97,14 @@ struct compression {
         bool pending;        /* keys were loaded, and the last round for them has not ended */
         bool loaded;         /* those keys came from a file or a full sync, not while clients were served */
         bool running;        /* the current round is urgent */
+        bool finished;       /* one has run to its end since fitting_update last looked */
         bool tried;          /* a round has begun since the latest key was loaded */
         bool interrupted;    /* the end of a full sync has dropped the dictionary during the latest round */
         bool limit_changed;  /* since the latest arrivals; writes then do not wait */
         int64_t freed_bytes; /* by the current sweep */
         int misses;          /* rounds in a row that freed little */
         int64_t start_bytes; /* of lasting memory at the start of the round, or at its end while loading */
+        int64_t copy_bytes; /* of lasting memory at a copy's end, less what rounds have freed; 0 until then */
         int64_t grace_bytes; /* above maxmemory that do not count while `loaded` */
         int64_t least_bytes; /* of lasting memory, since the latest of these rounds */
         size_t debt_bytes; /* of strings that arrived since the latest began; counted only up to a minimum */

@@ -23,7 +23,9 @@ void survey_draw(struct survey *survey, struct keyspace *ks, struct training *tr
     if (db == NULL) return;
     const struct entry *e = table_random(&database_draw_table(db)->table, &ks->rng);
     bool compressed = entry_encoding(e) == ENC_COMPRESSED;
-    if (!value_may_compress(e) || (survey->only_compressed && !compressed)) return;
+    if (!value_may_compress(e) || (survey->only_compressed && !compressed) ||
+        sweep_excludes(survey->users, e))
+        return;
 
     size_t len = type_of(e)->compression.length(e);
     survey->candidate_bytes += len;

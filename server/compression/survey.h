@@ -2,12 +2,14 @@
 #ifndef TORC_COMPRESSION_SURVEY_H
 #define TORC_COMPRESSION_SURVEY_H
 
+#include "server/compression/sweep.h"
 #include "server/compression/training.h"
 #include "server/keyspace/database.h"
 
 /* A zeroed one is empty. A candidate is a value that value_may_compress accepts. */
 struct survey {
     bool only_compressed; /* other strings are no candidates */
+    struct acl *users;    /* nor are those that sweep_excludes */
     size_t draws;
     size_t key_count;                 /* among which the latest key was drawn */
     size_t candidate_bytes;           /* before compression */

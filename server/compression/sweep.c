@@ -24,6 +24,8 @@ static struct entry *reform(struct entry *e, const struct sweep_rules *rules) {
         e->flags |= ENTRY_UNWRITTEN;
         return NULL;
     }
+    if (sweep_excludes(rules->users, e))
+        return compressed && rules->excluded_may_grow ? type_of(e)->compression.decompress(e) : NULL;
     if (dictionary) {
         char scratch[COMPRESSIBLE_BYTES_MAX];
         struct slice block;

@@ -2,15 +2,23 @@
 #ifndef TORC_COMPRESSION_SWEEP_H
 #define TORC_COMPRESSION_SWEEP_H
 
+#include "server/acl/restrictions.h"
 #include "server/compression/encoder.h"
 #include "server/keyspace/database.h"
 
+/* Whether the key must neither be sampled nor compressed. `users` may be NULL. */
+static inline bool sweep_excludes(struct acl *users, const struct entry *e) {
+    return users && !acl_key_is_common(users, entry_key(e));
+}
+
 struct sweep_rules {
+    struct acl *users;             /* for sweep_excludes */
     struct value_encoder *encoder; /* borrowed; NULL: nothing is compressed, and everything decompressed */
     bool retry;                    /* try again what an earlier dictionary could not compress */
     bool at_once;                  /* compress strings that were just written, too */
     bool only_compressed;          /* leave other strings as they are */
-    bool may_grow; /* decompress a retired dictionary's strings that the encoder does not take */
+    bool may_grow;          /* decompress a retired dictionary's strings that the encoder does not take */
+    bool excluded_may_grow; /* the same for excluded keys */
 };
 
 /* A zeroed one is at the beginning. It holds no pointer, so anything may happen to the keys between steps. */

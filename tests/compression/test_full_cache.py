@@ -15,11 +15,12 @@ NEVER_MS = 10 ** 8  # as the period, so that no ordinary sweep helps
 SPARE_BYTES = 96 << 10  # for the connections of the test
 BUFFER_BYTES = 22 << 20  # of a loader, a training or a replication stream; with them the bound stays below the plain 32 MB
 OPTIONS = ("--maxmemory-policy", "allkeys-lru", "--repl-backlog-size", 16384, "--rdbcompression", "no")
-USER = ("--user", "app", "on", "nopass", "+@all", "~{a}*")
+USER = ("--user", "app", "on", "nopass", "+@all", "~{a}[a-z]*")  # may read none of the data
+PARTIAL_USER = (*USER[:-1], "~{a}*")
 TAGS = "abc"
 
 Kinds = list[list[bytes]]
-with_and_without_user = pytest.mark.parametrize("users", [(), USER], ids=["unrestricted", "restricted"])
+with_and_without_user = pytest.mark.parametrize("users", [(), USER, PARTIAL_USER], ids=["unrestricted", "restricted", "partial"])
 
 
 def records(rng: random.Random, count: int) -> list[bytes]:
@@ -158,7 +159,8 @@ def test_import_with_a_replica(sandbox, kinds, users):
     assert_peak(replica, limit)
 
 
-@pytest.mark.parametrize("users", [pytest.param((), marks=pytest.mark.soak), USER], ids=["unrestricted", "restricted"])
+@pytest.mark.parametrize("users", [pytest.param((), marks=pytest.mark.soak), USER, PARTIAL_USER],
+                         ids=["unrestricted", "restricted", "partial"])
 def test_slot_move_and_failover(sandbox, kinds, users):
     deployment = Deployment(sandbox, {"one": 1, "two": 2}, sentinels=1, use_ctl=True, tolerant=True,
                             server_options=("--cluster-enabled", "yes", *OPTIONS, *users)).start(replicate=False)
