@@ -17,6 +17,7 @@
 #include "common/metrics/latency.h"
 #include "common/service/limits.h"
 #include "server/exec/cold_values.h"
+#include "server/exec/savings.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/request/unit.h"
@@ -55,7 +56,7 @@ static enum evict_result make_room(struct memory_gate *gate, const size_t *leavi
 
 /* Whatever a transaction queues is kept, so it is refused like what needs memory by itself. */
 static bool needs_memory(const struct call *call) {
-    if (call->command_flags & COMMAND_DENYOOM) return true;
+    if ((call->command_flags & COMMAND_DENYOOM) || savings_are_undone(call)) return true;
     if (!(call->session->flags & SESSION_MULTI) || (call->flags & CALL_IN_EXEC)) return false;
     switch (call->spec->id) {
     case CMD_EXEC:
@@ -117,7 +118,8 @@ static bool must_wait(void *owner, const struct database *db, const struct comma
                       const struct slice *argv, int argc) {
     bool script_may_write = (spec->acl & ACL_SCRIPTING) && (spec->flags & COMMAND_MAY_REPLICATE);
     const struct keyspace *ks = ((struct memory_gate *)owner)->keyspace;
-    if (!(spec->flags & COMMAND_DENYOOM) && !script_may_write) /* LPOP too may bring a value back for good */
+    bool may_grow = (spec->flags & COMMAND_DENYOOM) || script_may_write || savings_are_at_risk(spec);
+    if (!may_grow) /* LPOP too may bring a value back for good */
         return evict_awaits_disk(ks) && (spec->flags & COMMAND_WRITE) && spec->key_spec_count &&
                command_needs_values(spec, argv, argc);
     if (ks->compression_makes_room || ks->disk_room == DISK_MAKES_ROOM) return true;

@@ -57,6 +57,10 @@ static __attribute__((noinline)) void compress_later(struct database *db, uint64
     ks->unsettled = true;
 }
 
+void keyspace_keep_compressed(struct database *db, uint64_t hash, const struct entry *e) {
+    compress_later(db, hash, e, ARRIVAL_WRITTEN);
+}
+
 struct table_pos keyspace_arrive(struct database *db, uint64_t hash, struct entry_at old, struct entry *entry,
                                  enum arrival how) {
     struct keyspace *ks = db->keyspace;

@@ -26,6 +26,9 @@ enum arrival {
 struct table_pos keyspace_arrive(struct database *db, uint64_t hash, struct entry_at old, struct entry *entry,
                                  enum arrival how);
 
+/* A command is about to change a compressed value. The result is compressed like a new key's value. */
+void keyspace_keep_compressed(struct database *db, uint64_t hash, const struct entry *e);
+
 /* Does what had to wait for the end of a command: the end of hiding, the feed's `after`, and compression. */
 void keyspace_settle(struct keyspace *ks);
 

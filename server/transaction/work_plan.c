@@ -13,6 +13,7 @@
 #include "common/commands/exec_conditions.h"
 #include "common/commands/key_search.h"
 #include "server/exec/levels.h"
+#include "server/exec/savings.h"
 #include "server/keyspace/disk/fetch.h"
 #include "server/transaction/work_int.h"
 
@@ -270,7 +271,7 @@ static void collect_flags(struct work *w, const struct call *call) {
             /* RENAME needs no memory on one server, but does on the shard that gets the value. */
             bool gets_data = step->spans && w->uses[step->first_use + k].use.stores;
             w->shards[work_key_of(w, step, k)->part].part.command_flags |=
-                flags | (gets_data ? COMMAND_DENYOOM : 0);
+                flags | (gets_data || savings_are_at_risk(step->words.spec) ? COMMAND_DENYOOM : 0);
         }
         if (has_unknown_flags(step, call)) mark_script_shards(w, step);
         w->needs_trial |= command_searches_keys(step->words.spec) || needs_keys_by_pattern(&step->words);

@@ -144,14 +144,19 @@ def test_compressing_is_no_write_and_a_sliding_ttl_does_not_decompress(sandbox, 
     assert figure(server, "strings") == compressible(sessions) - 1
 
 
-def test_a_hyperloglog_that_was_set_as_a_string_still_counts(sandbox):
+def test_a_hyperloglog_that_was_set_as_a_string_stays_plain(sandbox):
+    """PFCOUNT would unpack it, also in a full server."""
     reference = sandbox.server(*OFF).connect()
     reference.run("PFADD", "h", *range(400))
     value = reference.run("GET", "h")
-    connection = compressed(sandbox, [value] * COUNT).connect()
+    server = start(sandbox)
+    store(server, [value] * 100 + [b"x" + value] * COUNT)
+    wait_for(server, "strings", COUNT)
+    connection = server.connect()
     assert connection.run("PFCOUNT", "s1") == connection.run("PFCOUNT", "s2", "s3") == reference.run("PFCOUNT", "h")
     assert connection.run("PFADD", "s4", "new") == reference.run("PFADD", "h", "new")
     assert connection.run("GET", "s4")[16:] == reference.run("GET", "h")[16:]  # the header has a cached count
+    assert figure(server, "strings") == COUNT
 
 
 def test_full_sync_and_append_only_file(sandbox, sessions):
@@ -338,7 +343,7 @@ def test_flushing_drops_the_dictionary(sandbox, sessions):
     wait_for(server, "dictionaries", 0)
 
 
-def test_users_that_are_restricted_to_keys_turn_it_off(sandbox, sessions):
+def test_users_that_are_restricted_to_other_keys_turn_it_off(sandbox, sessions):
     server = compressed(sandbox, sessions)
     expected = digest(server)
     for rules, state in ((["+ping"], "on"), (["%R~*", "%W~a:*"], "on"), (["~a:*", "(~*)"], "on"), (["%W~*"], "restricted-users"),

@@ -16,6 +16,7 @@
 #include "common/io/io.h"
 #include "server/exec/cold_values.h"
 #include "server/exec/lock_needs.h"
+#include "server/exec/savings.h"
 #include "server/exec/trials.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/database.h"
@@ -330,7 +331,8 @@ static const char *ask_gates(const struct runner *r, struct call *call, enum hoo
 
 static bool needs_memory(const struct call *call) {
     const struct borrowed_keys *borrowed = call->keyspace->borrowed;
-    return (call->spec->flags & COMMAND_DENYOOM) || (borrowed && borrowed->moves_data(borrowed->owner, call));
+    return (call->spec->flags & COMMAND_DENYOOM) || savings_are_undone(call) ||
+           (borrowed && borrowed->moves_data(borrowed->owner, call));
 }
 
 /* Whether the command is forbidden in scripts. DEBUG can lift the ban, but not for commands that need a

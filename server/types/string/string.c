@@ -22,6 +22,7 @@
 #include "common/base/panic.h"
 #include "common/base/slab.h"
 #include "server/ds/budget.h"
+#include "server/ds/hyperloglog.h"
 #include "server/ds/pace.h"
 #include "server/types/string/string_walk.h"
 #include "server/value/compressed.h"
@@ -394,7 +395,10 @@ struct entry *string_assign(struct entry *e, struct slice value) {
 bool string_may_compress(const struct entry *e) {
     if (entry_type(e) != VALUE_STRING || entry_encoding(e) == ENC_INT || e->flags & ENTRY_GREW) return false;
     size_t len = string_len(e);
-    return len >= COMPRESSIBLE_BYTES_MIN && len <= COMPRESSIBLE_BYTES_MAX;
+    if (len < COMPRESSIBLE_BYTES_MIN || len > COMPRESSIBLE_BYTES_MAX) return false;
+    /* PFCOUNT would unpack a HyperLogLog, and a full server cannot refuse that read. */
+    char digits[STRING_INT_CHARS];
+    return entry_encoding(e) == ENC_COMPRESSED || !hll_valid(string_view_plain(e, digits));
 }
 
 struct entry *string_compress(struct entry *e, struct dictionary *dictionary, struct slice block) {

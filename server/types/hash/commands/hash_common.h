@@ -20,6 +20,10 @@ void hash_update_field(struct call *call, struct key_ref *ref, const struct slic
 bool hash_has_field(const struct entry *e, struct slice field);
 void hash_reply_field(struct call *call, const struct entry *e, struct slice field); /* its value, or null */
 
+/* Whether this call of HGETEX, HEXPIRE or a relative would give a deadline to a field of `e`, which may have
+ * any type but no such deadlines yet. It replies nothing. */
+bool hash_gets_first_deadline(const struct call *call, const struct entry *e);
+
 /* Journals the deadline of a field of argv[1], if it has one: a replayed HSET takes it away. */
 void hash_journal_deadline(struct call *call, const struct entry *e, struct slice field);
 

@@ -125,25 +125,37 @@ static void change_deadlines(struct call *call, struct key_ref *ref, const struc
         key_changed_by(call, ref, NOTIFY_HASH, persists ? "hpersist" : "hexpire", changed);
 }
 
-static void expire_generic(struct call *call, enum expiry_word unit) {
-    struct key_ref ref;
-    struct hash_request request;
-    if (!key_open_typed(call, 1, VALUE_HASH, &ref) || !hash_parse_hexpire(call, unit, &request)) return;
+static bool parse_request(struct call *call, struct hash_request *out) {
+    switch (call->spec->id) {
+    case CMD_HEXPIRE: return hash_parse_hexpire(call, EXPIRY_EX, out);
+    case CMD_HEXPIREAT: return hash_parse_hexpire(call, EXPIRY_EXAT, out);
+    case CMD_HPEXPIRE: return hash_parse_hexpire(call, EXPIRY_PX, out);
+    case CMD_HPEXPIREAT: return hash_parse_hexpire(call, EXPIRY_PXAT, out);
+    default: return hash_parse_hgetex(call, out);
+    }
+}
 
-    change_deadlines(call, &ref, &request, ANSWER_OUTCOME);
+bool hash_gets_first_deadline(const struct call *call, const struct entry *e) {
+    if (entry_type(e) != VALUE_HASH) return false;
+    struct hash_request r;
+    struct resp_writer unheard;
+    struct call probe = *call;
+    resp_writer_init(&unheard, call->reply->pool);
+    probe.reply = &unheard;
+    bool sets = parse_request(&probe, &r) && r.deadline_ms != ENTRY_NO_DEADLINE &&
+                !has_passed(call, r.deadline_ms) && conditions_hold(&r, ENTRY_NO_DEADLINE);
+    resp_writer_deinit(&unheard);
+    for (size_t i = 0; sets && i < r.fields.count; i++)
+        if (hash_has_field(e, r.fields.field[i])) return true;
+    return false;
 }
 
 static void cmd_hexpire(struct call *call) {
-    expire_generic(call, EXPIRY_EX);
-}
-static void cmd_hexpireat(struct call *call) {
-    expire_generic(call, EXPIRY_EXAT);
-}
-static void cmd_hpexpire(struct call *call) {
-    expire_generic(call, EXPIRY_PX);
-}
-static void cmd_hpexpireat(struct call *call) {
-    expire_generic(call, EXPIRY_PXAT);
+    struct key_ref ref;
+    struct hash_request request;
+    if (!key_open_typed(call, 1, VALUE_HASH, &ref) || !parse_request(call, &request)) return;
+
+    change_deadlines(call, &ref, &request, ANSWER_OUTCOME);
 }
 
 static void cmd_hpersist(struct call *call) {
@@ -249,9 +261,9 @@ static void cmd_hpexpiretime(struct call *call) {
 
 const struct command_binding hash_expire_bindings[] = {
     {CMD_HEXPIRE, cmd_hexpire},
-    {CMD_HEXPIREAT, cmd_hexpireat},
-    {CMD_HPEXPIRE, cmd_hpexpire},
-    {CMD_HPEXPIREAT, cmd_hpexpireat},
+    {CMD_HEXPIREAT, cmd_hexpire},
+    {CMD_HPEXPIRE, cmd_hexpire},
+    {CMD_HPEXPIREAT, cmd_hexpire},
     {CMD_HTTL, cmd_httl},
     {CMD_HPTTL, cmd_hpttl},
     {CMD_HEXPIRETIME, cmd_hexpiretime},

@@ -4,9 +4,13 @@
  * The limits on work, memory and size do not apply to a replayed command, because its primary has already
  * accepted it. */
 #include "server/types/json/commands/write.h"
+#include "server/keyspace/arrival.h"
+#include "server/keyspace/background/evict.h"
 #include "server/keyspace/feed.h"
 #include "server/types/json/document_int.h"
 #include <stdlib.h>
+
+#define NEARLY_FULL_PERCENT 95 /* of the memory limit */
 
 #define LEVEL_WORK        32                 /* to change a target, for each level above it */
 #define REMOVED_BYTES_MAX ((size_t)64 << 10) /* of former elements that are copied for the indexes */
@@ -219,6 +223,13 @@ static void change_target(struct json_write *w, const struct json_operation *op,
     if (w->results.len > result) t->result = result;
 }
 
+/* Compressing costs more than most changes, so a server with room leaves it to the background. */
+static void keep_compressed(const struct json_write *w, const struct entry *e) {
+    const struct keyspace *ks = w->call->keyspace;
+    if (evict_limit(ks) && evict_lasting_bytes(ks) > (int64_t)(evict_limit(ks) / 100 * NEARLY_FULL_PERCENT))
+        keyspace_keep_compressed(w->ref.db, w->ref.hash, e);
+}
+
 bool json_write_apply(struct json_write *w, const struct json_operation *op) {
     if (w->suitable == 0) return true;
     struct json_context *c = &w->arguments.context;
@@ -243,8 +254,10 @@ bool json_write_apply(struct json_write *w, const struct json_operation *op) {
     struct json_walk *walk = (struct json_walk *)json_walk_of(e);
     if (walk) walk->copied_bytes += c->garbage.copied_bytes;
     w->emptied = json_is_container(json_value_in(&root)) && json_count(json_value_in(&root)) == 0;
-    if (value_is_tree(e) || (w->changes && w->error == NULL))
+    if (value_is_tree(e) || (w->changes && w->error == NULL)) {
+        if (entry_encoding(e) == ENC_COMPRESSED) keep_compressed(w, e);
         key_moved(&w->ref, json_document_assign(e, json_value_in(&root)));
+    }
     buf_deinit(&root);
     if (has_delta) report_delta(w, delta);
     if (sorted != &only) mem_free(sorted);
