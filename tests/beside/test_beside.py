@@ -5,9 +5,9 @@ import random
 import pytest
 
 from beside.conditions import CONDITIONS
-from beside.judge import CASES, Case, ControlFailed, violations
+from beside.judge import CASES, Case, ControlFailed, perform, violations
 from beside.known import KNOWN
-from beside.targets import TARGETS
+from beside.targets import TARGETS, Target, one_server
 from beside.works import WORKS
 from lib import ROUNDS
 
@@ -54,3 +54,8 @@ def test_known_violations_still_occur(sandbox, redis_server, seed):
         return any(entry.judgement in dict(violations(sandbox, redis_server, case, f"{seed}/{i}")) for i, case in zip(range(TRIES), cases))
 
     assert not [entry for entry in KNOWN if not occurs(entry)], "these no longer occur, so remove them from known.txt"
+
+
+def test_a_lost_save_is_noticed(sandbox, redis_server, seed, monkeypatch):
+    monkeypatch.setattr(Target, "save", lambda target: None)
+    assert "loss" in dict(perform(sandbox, one_server, redis_server, Case("sessions", "crash", "server"), seed).violations)
