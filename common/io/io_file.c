@@ -136,6 +136,11 @@ static int64_t real_free_bytes(struct io *io, int fd) {
     return fstatfs(fd, &fs) < 0 ? -errno : (int64_t)fs.f_bavail * (int64_t)fs.f_frsize;
 }
 
+static bool real_is_memory(struct io *io, int fd) {
+    struct statfs fs;
+    return fstatfs(fd, &fs) == 0 && fs.f_type == TMPFS_MAGIC;
+}
+
 /* Linux tells it since 6.1. */
 static uint32_t real_sector_bytes(struct io *io, int fd) {
 #ifdef STATX_DIOALIGN
@@ -257,6 +262,7 @@ const struct io_disk_ops io_disk_real = {.open = real_open,
                                          .punch = real_punch,
                                          .size = real_size,
                                          .free_bytes = real_free_bytes,
+                                         .is_memory = real_is_memory,
                                          .sector_bytes = real_sector_bytes,
                                          .rename = real_rename,
                                          .unlink = real_unlink,
@@ -298,6 +304,9 @@ int64_t io_disk_size(struct io *io, int fd) {
 }
 int64_t io_disk_free_bytes(struct io *io, int fd) {
     return io->ops->disk->free_bytes(io, fd);
+}
+bool io_disk_is_memory(struct io *io, int fd) {
+    return io->ops->disk->is_memory && io->ops->disk->is_memory(io, fd);
 }
 uint32_t io_disk_sector_bytes(struct io *io, int fd) {
     uint32_t bytes = io->ops->disk->sector_bytes ? io->ops->disk->sector_bytes(io, fd) : 0;

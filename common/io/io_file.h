@@ -27,6 +27,7 @@ int io_disk_truncate(struct io *io, int fd, int64_t size);
 int io_disk_punch(struct io *io, int fd, int64_t offset, size_t len);
 int64_t io_disk_size(struct io *io, int fd);
 int64_t io_disk_free_bytes(struct io *io, int fd); /* of the file system that holds the file */
+bool io_disk_is_memory(struct io *io, int fd);     /* whether that is a tmpfs */
 int io_disk_rename(struct io *io, const char *from, const char *to);
 int io_disk_unlink(struct io *io, const char *path);
 /* A link: `path`, which must not be there, leads to `target`. Opening follows it; renaming and unlinking do

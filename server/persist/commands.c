@@ -128,7 +128,7 @@ static void write_persistence(struct buf *out, void *module) {
     buf_printf(out, "snapshot_phase:%s\r\n", phase(p));
     put(out, "snapshot_buffer_bytes", persist_buffer_bytes(p));
     put(out, "snapshot_buffer_bytes_peak", p->buffers_peak);
-    put(out, "snapshot_buffer_bytes_max", persist_buffer_max(p));
+    put(out, "snapshot_buffer_bytes_max", persist_current_buffer_max(p));
     put(out, "snapshot_kept_bytes", (int64_t)walk_kept_bytes(ks->walk));
     put(out, "rdb_changes_since_last_save", (int64_t)ks->dirty);
     put(out, "rdb_bgsave_in_progress", background || p->sending || (p->wanted == PERSIST_BGSAVE && !p->held));

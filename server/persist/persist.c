@@ -13,6 +13,7 @@
 #include "server/keyspace/disk/damage.h"
 #include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/request/keys.h"
+#include "server/keyspace/request/replies.h"
 #include "server/keyspace/walk.h"
 #include "server/loop/loop.h"
 #include "server/persist/files/stray_files.h"
@@ -22,10 +23,13 @@
 #include "server/persist/snapshot/snapshot.h"
 #include "server/rdb/rdb_format.h"
 #include <errno.h>
+#include <sys/param.h>
 
-#define RETRY_US         5000000    /* after a BGSAVE that failed */
-#define PUT_OFF_US       1000000    /* after one that was too slow */
-#define BUFFER_MAX_LEAST (64 << 20) /* where snapshot-buffer-max is a share */
+#define RETRY_US               5000000    /* after a BGSAVE that failed */
+#define PUT_OFF_US             1000000    /* after one that was too slow */
+#define BUFFER_MAX_LEAST       (64 << 20) /* where snapshot-buffer-max is a share */
+#define BUFFER_PERCENT_DEFAULT 10
+#define SPARE_BYTES_MIN        (8 << 20)
 
 static void wait_for_disk(struct wait_queue *queue, struct call *call) {
     wait_begin(call->keyspace, call->session, (struct wait){WAIT_FOR_DISK, .queue = queue});
@@ -387,7 +391,7 @@ bool persist_is_idle(const struct persist *p) {
 static void note_buffers(struct persist *p) {
     int64_t bytes = persist_buffer_bytes(p);
     if (bytes > p->buffers_peak) p->buffers_peak = bytes;
-    backpressure_update(&p->backpressure, bytes, persist_buffer_max(p));
+    backpressure_update(&p->backpressure, bytes, persist_current_buffer_max(p));
 }
 
 /* Begins what is wanted, as soon as it can. */
@@ -461,6 +465,22 @@ int64_t persist_buffer_max(const struct persist *p) {
     return share > BUFFER_MAX_LEAST ? share : BUFFER_MAX_LEAST;
 }
 
+/* Backpressure lets each of the two grow to twice its maximum. */
+int64_t persist_spare_bytes(const struct persist *p) {
+    if (p->keyspace->machine_bytes == 0) return BUFFER_MAX_LEAST;
+    int64_t bytes = (int64_t)(replies_headroom(p->keyspace) / 4);
+    return MAX(bytes, SPARE_BYTES_MIN);
+}
+
+int64_t persist_sync_buffer_max(const struct persist *p) {
+    return p->conf.snapshot_buffer_max == -BUFFER_PERCENT_DEFAULT ? persist_spare_bytes(p)
+                                                                  : persist_buffer_max(p);
+}
+
+int64_t persist_current_buffer_max(const struct persist *p) {
+    return p->sending ? persist_sync_buffer_max(p) : persist_buffer_max(p);
+}
+
 int64_t persist_buffer_bytes(const struct persist *p) {
     if (p->snapshot == NULL && !p->held) return 0;
     return p->buffers.used + (int64_t)walk_copied_bytes(p->keyspace->walk);
@@ -469,20 +489,26 @@ int64_t persist_buffer_bytes(const struct persist *p) {
 static bool has_backpressure(void *owner) {
     struct persist *p = owner;
     int64_t bytes = persist_buffer_bytes(p);
-    return unlikely(bytes > 0) && backpressure_blocks_writes(&p->backpressure, bytes, persist_buffer_max(p));
+    return unlikely(bytes > 0) &&
+           backpressure_blocks_writes(&p->backpressure, bytes, persist_current_buffer_max(p));
 }
 
+/* In a cache, any write may evict a key that a sync's slow reader has yet to get. */
 static bool would_fill(void *owner, const struct database *db, struct slice key) {
-    return walk_awaits(((struct persist *)owner)->keyspace, db, key);
+    const struct persist *p = owner;
+    const struct keyspace *ks = p->keyspace;
+    if (p->sending && ks->walk && ks->conf.maxmemory && ks->conf.maxmemory_policy != EVICT_NONE) return true;
+    return walk_awaits(ks, db, key);
 }
 
 static struct exec_verdict hold_writes(void *owner, struct call *call) {
     return exec_hold_writes_to(call, would_fill, owner);
 }
 
+/* Short memory makes writers wait sooner, but does not end a sync sooner. */
 const char *persist_must_end(const struct persist *p) {
-    return backpressure_abort_reason(&p->backpressure, persist_buffer_bytes(p), persist_buffer_max(p),
-                                     p->longest);
+    return backpressure_abort_reason(&p->backpressure, persist_buffer_bytes(p),
+                                     MAX(persist_buffer_max(p), persist_current_buffer_max(p)), p->longest);
 }
 
 /* --- gates --- */

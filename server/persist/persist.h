@@ -171,6 +171,12 @@ void persist_snapshot_conf(struct persist *p, struct snapshot_conf *conf);
 void persist_hold(struct persist *p, enum persist_holder who, bool held);
 /* What a snapshot may hold in memory (snapshot-buffer-max). */
 int64_t persist_buffer_max(const struct persist *p);
+/* The memory beyond the data that a full sync's snapshot may count on, and its stream too. */
+int64_t persist_spare_bytes(const struct persist *p);
+/* What a full sync may hold in memory: the spare bytes, unless snapshot-buffer-max was changed. */
+int64_t persist_sync_buffer_max(const struct persist *p);
+/* Whichever of the two maximums applies now. */
+int64_t persist_current_buffer_max(const struct persist *p);
 /* The bytes that its buffers take now, copies of what changed meanwhile included. */
 int64_t persist_buffer_bytes(const struct persist *p);
 /* Logs and counts what was loaded. */

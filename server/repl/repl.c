@@ -479,6 +479,8 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                              .replicas_max = &r->conf.sync_replicas_max,
                                              .delays = &r->conf.diskless,
                                              .timeout_s = &r->conf.timeout_s,
+                                             .appendonly = &parts->aof->conf.appendonly,
+                                             .pool = parts->pool,
                                              .output_max = parts->output_max,
                                              .net = parts->net},
                    parts->exec);

@@ -8,6 +8,7 @@ import pytest
 
 from lib import wait_until
 from lib.datasets import FAR_MS, LARGE, LIBRARY, contents, fetch_rdb, large_commands, run_all, run_tool, sharded, small_commands
+from lib.disk_states import fail_writes
 from lib.resp import ReplyError
 from lib.transactions import key_on
 
@@ -122,10 +123,13 @@ def test_a_client_that_does_not_read_harms_no_other(sandbox):
     wait_until(lambda: not is_saving(), "the snapshots end with their client")
 
     client.config_set("snapshot-buffer-max", "4mb")
+    mends = [fail_writes(server) for server in deployment.servers]
     connection, mark = begin(proxy)
     overwrite()
     assert any("reads too slowly" in server.log() for server in deployment.servers)
     assert mark not in connection.file.read()
+    for mend in mends:
+        mend()
 
     for process in proxy, deployment.servers[0]:
         connection, mark = begin(proxy)

@@ -61,6 +61,8 @@ static int prepare_to_grow(struct file_queue *q) {
         int error = q->fd < 0 ? q->fd : io_disk_unlink(io, q->path.ptr);
         if (error) return error;
     }
+    if (q->conf.memory_file_max && q->written >= q->conf.memory_file_max && io_disk_is_memory(io, q->fd))
+        return -ENOMEM;
     int64_t free_bytes = io_disk_free_bytes(io, q->fd);
     if (free_bytes < 0) return (int)free_bytes;
     return free_bytes - BLOCK_BYTES < q->conf.leave_free ? -ENOSPC : 0;
@@ -129,7 +131,9 @@ static void submit(struct file_queue *q, void (*work)(struct io_job *), void (*d
 static void after_close(struct io_job *job) {
     struct file_queue *q = (struct file_queue *)job;
     LIST_EACH(struct stored_block, block, &q->blocks, link) mem_free(block);
+    struct mem_account *outer = mem_account_enter(q->conf.account);
     buf_deinit(&q->block);
+    mem_account_enter(outer);
     buf_deinit(&q->path);
     mem_free(q);
 }
@@ -193,7 +197,7 @@ bool file_queue_turn(struct file_queue *q, bool wants_more) {
         copy_oldest_to_block(q, BLOCK_BYTES);
         q->conf.take(q->conf.owner, buf_slice(&q->block));
         drop_oldest(q, q->block.len);
-    } else if (wants_more && stored && !(may_write(q) && had_read)) { /* reads and writes take turns */
+    } else if (wants_more && stored && (q->conf.reads_first || !had_read || !may_write(q))) {
         begin_read(q);
     } else if (may_write(q)) {
         int64_t room = least(q->capacity - stored, q->capacity - q->written % q->capacity);
@@ -213,7 +217,10 @@ struct file_queue *file_queue_create(const struct file_queue_conf *conf, const c
     list_init(&q->blocks);
     buf_printf(&q->path, "%s/temp-%s-%d-%" PRIu64, folder, conf->name, (int)getpid(), conf->id);
     (void)buf_cstr(&q->path);
+    if (conf->account == NULL) q->conf.account = mem_account_current();
+    struct mem_account *outer = mem_account_enter(q->conf.account);
     buf_reserve(&q->block, BLOCK_BYTES);
+    mem_account_enter(outer);
     resp_writer_init(&q->input, conf->pool);
     return q;
 }

@@ -3,6 +3,7 @@
 #define TORC_REPL_FILE_QUEUE_H
 
 #include "common/base/log.h"
+#include "common/base/mem.h"
 #include "common/io/io.h"
 #include "common/resp/resp_writer.h"
 
@@ -12,11 +13,15 @@ struct file_queue_conf {
     struct io *io; /* borrowed, like all pointers here */
     struct logger *log;
     struct resp_pool *pool;
-    const char *name;         /* a part of the file's name */
-    const char *without_file; /* a sentence for the log: what happens if the file cannot be written */
-    uint64_t id;              /* unique for that name in this process */
-    int64_t file_max;         /* in bytes */
-    int64_t leave_free;       /* the file grows only while the disk keeps this many bytes free */
+    struct mem_account *account; /* is charged for its buffer; NULL: the current one */
+    const char *name;            /* a part of the file's name */
+    const char *without_file;    /* a sentence for the log: what happens if the file cannot be written */
+    uint64_t id;                 /* unique for that name in this process */
+    int64_t file_max;            /* in bytes */
+    int64_t memory_file_max;     /* a further limit on a tmpfs; 0: none */
+    int64_t leave_free;          /* the file grows only while the disk keeps this many bytes free */
+    bool reads_first; /* otherwise reads and writes take turns, and a steady writer keeps the file from
+                         draining */
     void (*take)(void *owner, struct slice bytes);
     void *owner;
 };

@@ -5,12 +5,11 @@
  *
  * The walk pauses while the slowest replica has too much left to receive. Writes that happen meanwhile go
  * into the replication stream. A Torc replica receives them at once, in frames between those of the
- * snapshot, and buffers them until it has loaded; so nothing accumulates here, however fast clients write.
+ * snapshot, and buffers them until it has loaded. A Redis replica can take the stream only after it has
+ * loaded the snapshot.
  *
- * A Redis replica can take the stream only after it has loaded the snapshot. Until then the stream waits
- * in the backlog, and backpressure slows down writes before it grows too large. While the snapshot is
- * sent, the allowance grows with the part that is done. While the replica loads, writes continue at a rate
- * that never uses up the rest (server/persist/backpressure.h).
+ * What writers add meanwhile for a slow reader goes to disk (overflow.c). Backpressure slows them down only
+ * when the rest fills the memory (server/persist/backpressure.h).
  *
  * The snapshot of a catch-up (catch_up.c) is for one replica, and leaves out the keys that it has.
  *
@@ -28,10 +27,12 @@
 #include "server/rdb/rdb_format.h"
 #include "server/repl/primary/shared_chunk.h"
 #include <stdio.h>
+#include <sys/param.h>
 
-#define UNSENT_MAX    ((size_t)4 << 20) /* the walk pauses while more than this is unsent */
+#define QUEUE_AHEAD   ((size_t)1 << 20) /* what the walk may leave for the queue to write */
+#define DISK_STALL_US 1000000
 #define BEHIND_MAX_US 1000000
-#define LAG_MAX_FLOOR ((int64_t)16 << 20)
+#define LAG_MAX_FLOOR ((int64_t)8 << 20)
 
 /* --- the replicas of a full sync --- */
 
@@ -79,6 +80,15 @@ static void write_to(const struct replica *replica, const char *bytes, size_t le
     session_output_pending(replica->session);
 }
 
+/* The memory of a replica's stream at which writes are slowed down. It never reaches twice this value,
+ * which must stay below the output limit. */
+static int64_t lag_max(const struct full_sync *f) {
+    int64_t max = persist_sync_buffer_max(f->parts.persist),
+            output = (int64_t)f->parts.output_max(f->parts.net);
+    if (max < LAG_MAX_FLOOR) max = LAG_MAX_FLOOR;
+    return output && output / 10 * 4 < max ? output / 10 * 4 : max;
+}
+
 /* --- snapshot chunks --- */
 
 static void send_chunk(struct full_sync *f, struct replica *replica, void *arg) {
@@ -92,10 +102,50 @@ static void send_chunk(struct full_sync *f, struct replica *replica, void *arg) 
     session_output_pending(replica->session);
 }
 
-static void take(void *owner, struct buf *bytes) {
+static void send_piece(void *owner, struct buf *bytes) {
     struct full_sync *f = owner;
     struct shared_chunk *chunk = shared_chunk_create(bytes, &f->parts.persist->buffers, &f->unsent);
     each(f, REPLICA_SYNCING, send_chunk, chunk);
+    shared_chunk_release(chunk);
+}
+
+static void send_queued(void *owner, struct slice bytes) {
+    struct full_sync *f = owner;
+    struct buf piece = {0};
+    struct mem_account *outer = mem_account_enter(&f->parts.persist->buffers);
+    buf_append_slice(&piece, bytes);
+    mem_account_enter(outer);
+    send_piece(f, &piece);
+}
+
+/* The connections get no more than this. */
+static size_t unsent_max(const struct full_sync *f) {
+    return (size_t)MIN(OVERFLOW_ABOVE_BYTES, persist_sync_buffer_max(f->parts.persist) / 2);
+}
+
+static bool readers_want_more(const struct full_sync *f) {
+    return f->unsent <= unsent_max(f) / 4;
+}
+
+static bool has_queued(const struct full_sync *f) {
+    return f->queue && file_queue_bytes(f->queue);
+}
+
+/* One long value alone is no reason to use the disk, if the memory and the output limit allow it. */
+static bool must_queue(const struct full_sync *f, const struct buf *piece) {
+    return has_queued(f) ||
+           (f->any_near && (f->unsent > unsent_max(f) || (int64_t)piece->cap > lag_max(f) / 4));
+}
+
+static void take(void *owner, struct buf *bytes) {
+    struct full_sync *f = owner;
+    if (!must_queue(f, bytes)) {
+        send_piece(f, bytes);
+        return;
+    }
+    if (f->queue == NULL) f->queue = overflow_create_queue(&f->overflow, send_queued, f);
+    struct shared_chunk *chunk = shared_chunk_create(bytes, &f->parts.persist->buffers, &f->queued);
+    shared_chunk_lend(chunk, file_queue_input(f->queue));
     shared_chunk_release(chunk);
 }
 
@@ -113,13 +163,24 @@ static bool waits_for_far_replica(const struct full_sync *f) {
         if (!replica->far && !replica->is_tool) return false;
         is_congested |= replica->far && is_link_congested(f, replica);
     }
-    return is_congested && persist_buffer_bytes(f->parts.persist) < persist_buffer_max(f->parts.persist) / 2;
+    const struct persist *p = f->parts.persist;
+    return is_congested &&
+           persist_buffer_bytes(p) < MIN(persist_buffer_max(p), persist_sync_buffer_max(p)) / 2;
+}
+
+/* Old values that wait behind a large one, and copies of large ones, leave memory only as the walk goes on.
+ * So it then runs at the disk's pace. */
+static bool walk_must_go_on(const struct full_sync *f) {
+    const struct persist *p = f->parts.persist;
+    size_t bytes = (size_t)persist_buffer_bytes(p) + walk_kept_bytes(p->keyspace->walk);
+    return f->snapshot && f->any_near && bytes > f->unsent + f->queued + unsent_max(f) / 4 * 3 &&
+           (f->queue == NULL || file_queue_memory_bytes(f->queue) < QUEUE_AHEAD);
 }
 
 static bool ready(void *owner) {
     const struct full_sync *f = owner;
-    if (f->is_part && (int64_t)f->unsent > persist_buffer_max(f->parts.persist) / 4) return false;
-    return f->unsent < UNSENT_MAX && !(f->parts.replicas->far_count && waits_for_far_replica(f));
+    if (f->parts.replicas->far_count && waits_for_far_replica(f)) return false;
+    return (readers_want_more(f) && !has_queued(f)) || walk_must_go_on(f);
 }
 
 /* --- completion --- */
@@ -152,7 +213,6 @@ static void complete(struct full_sync *f, struct replica *replica, void *arg) {
     } else if (f->spool == NULL) {
         if (replica->part == NULL) write_to(replica, f->mark, 40);
         replica->state = REPLICA_LOADING;
-        f->any_loading = true;
         log_notice(f->parts.log,
                    "Streamed RDB transfer with replica %s succeeded (socket). Waiting for REPLCONF ACK from "
                    "replica to enable streaming",
@@ -173,7 +233,7 @@ static void ended(struct full_sync *f, const char *error) {
         each(f, REPLICA_SYNCING, complete, NULL);
         log_notice(f->parts.log, "Background RDB transfer terminated with success");
     }
-    f->snapshot = NULL;
+    if (f->queue) file_queue_destroy(&f->queue);
     f->spool = NULL;
     f->aborted = f->is_part = false;
     f->behind_us = 0;
@@ -182,59 +242,60 @@ static void ended(struct full_sync *f, const char *error) {
 }
 
 static void snapshot_done(void *owner, const char *error) {
-    ended(owner, error);
+    struct full_sync *f = owner;
+    f->snapshot = NULL;
+    if (error == NULL && f->aborted) error = "it was aborted";
+    if (error || !has_queued(f)) ended(f, error);
 }
 
-/* --- backpressure, for replicas that take the stream only after the snapshot --- */
+/* --- the stream of near replicas that have not caught up --- */
+
+static bool is_behind(const struct replica *replica) {
+    if (replica->far || replica->snapshot_only || (replica->session->flags & SESSION_CLOSE_NOW)) return false;
+    return replica->state == REPLICA_SYNCING || replica->state == REPLICA_LOADING || replica->stream_queue;
+}
 
 static bool stream_waits_for(const struct replica *replica) {
-    return !replica->capa_frames && !replica->snapshot_only;
+    return replica->stream_queue || (!replica->capa_frames && !replica->snapshot_only);
 }
 
-static void note_lag(struct full_sync *f, struct replica *replica, void *arg) {
-    uint64_t *lag = arg, missing = f->parts.stream->applied - replica->sent;
-    if (stream_waits_for(replica) && !replica->far && missing > *lag) *lag = missing;
+static bool disk_takes_more(const struct file_queue *queue) {
+    return queue && !file_queue_is_full(queue) && file_queue_busy_us(queue) < DISK_STALL_US;
 }
 
-/* The lag at which writes are slowed down. The lag never reaches twice this value. All of it is later
- * added to the connection at once, so it must stay below the output limit. */
-static int64_t lag_max(const struct full_sync *f) {
-    int64_t max = persist_buffer_max(f->parts.persist), output = (int64_t)f->parts.output_max(f->parts.net);
-    if (max < LAG_MAX_FLOOR) max = LAG_MAX_FLOOR;
-    return output && output / 10 * 4 < max ? output / 10 * 4 : max;
-}
-
-static bool syncing_lag_too_high(struct full_sync *f) {
+/* After its sync, writes wait only for the disk. A replica that stays too slow meets the output limit. */
+static int64_t largest_lag(const struct full_sync *f) {
     uint64_t lag = 0;
-    each(f, REPLICA_SYNCING, note_lag, &lag);
-    size_t total = 1, keys = f->snapshot ? snapshot_keys(f->snapshot, &total) : 0;
-    double part = total ? (double)keys / (double)total : 1;
-    return (double)lag > (double)lag_max(f) * (0.25 + 0.75 * part);
-}
-
-static int64_t loading_lag(struct full_sync *f) {
-    uint64_t lag = 0;
-    each(f, REPLICA_LOADING, note_lag, &lag);
+    LIST_EACH(const struct replica, replica, &f->parts.replicas->all, link) {
+        if (!is_behind(replica) || !stream_waits_for(replica)) continue;
+        if (replica->state != REPLICA_ONLINE || disk_takes_more(replica->stream_queue))
+            lag = MAX(lag, overflow_stream_memory(replica));
+    }
     return (int64_t)lag;
 }
 
 static bool has_backpressure(void *owner) {
     struct full_sync *f = owner;
-    if (unlikely(f->any_loading) && backpressure_blocks_writes(&f->backpressure, loading_lag(f), lag_max(f)))
-        return true;
-    return unlikely(full_sync_active(f)) && syncing_lag_too_high(f);
+    return unlikely(f->any_behind) &&
+           backpressure_blocks_writes(&f->backpressure, largest_lag(f), lag_max(f));
 }
 
-static void update_backpressure(struct full_sync *f) {
-    backpressure_update(&f->backpressure, loading_lag(f), lag_max(f));
-    f->any_loading = count_in(f, REPLICA_LOADING) > 0;
+static void streams_turn(struct full_sync *f) {
+    f->any_behind = false;
+    LIST_EACH(struct replica, replica, &f->parts.replicas->all, link) {
+        if (!is_behind(replica)) continue;
+        f->any_behind = true;
+        overflow_stream_turn(&f->overflow, replica, lag_max(f), f->unsent);
+    }
+    backpressure_update(&f->backpressure, largest_lag(f), lag_max(f));
 }
 
 /* A replica is worth slowing down writes, but a client of the proxy is not. */
 static bool part_is_too_slow(struct full_sync *f) {
     const struct persist *p = f->parts.persist;
     int64_t now_us = io_now_us(f->parts.io), bytes = persist_buffer_bytes(p) - p->longest;
-    if (ready(f) || bytes <= persist_buffer_max(p))
+    if (ready(f) || disk_takes_more(f->queue) || bytes <= persist_buffer_max(p) ||
+        bytes <= persist_sync_buffer_max(p))
         f->behind_us = 0;
     else if (f->behind_us == 0)
         f->behind_us = now_us;
@@ -328,15 +389,17 @@ static void begin(struct full_sync *f) {
     struct snapshot_conf conf;
     persist_snapshot_conf(parts->persist, &conf);
     conf.folder = *parts->persist->folder;
-    bool any_near = false;
-    each(f, REPLICA_SYNCING, note_near, &any_near);
-    conf.compress &= any_near; /* a site link compresses plain values better */
+    f->any_behind = true;
+    f->any_near = false;
+    each(f, REPLICA_SYNCING, note_near, &f->any_near);
+    conf.compress &= f->any_near; /* a site link compresses plain values better */
     persist_hold(parts->persist, PERSIST_SYNC, true);
     parts->persist->sending = true;
     if (format.valkey) conf.version = RDB_VERSION_VALKEY;
     conf.reader = format.reader;
     if (format.streamed) {
         conf.target = &f->target;
+        conf.queue_bytes = MAX(unsent_max(f) / 4, 1);
         conf.part = format.part;
         f->is_part = format.part != NULL;
         f->snapshot = snapshot_begin(&conf, snapshot_done, f);
@@ -353,8 +416,19 @@ static void abort_sync(struct full_sync *f, const char *reason) {
     f->aborted = true;
     if (f->snapshot)
         snapshot_abort(f->snapshot, reason);
-    else
+    else if (f->spool)
         spool_abort(f->spool, reason);
+    else
+        ended(f, reason);
+}
+
+static void drain_queue(struct full_sync *f) {
+    while (file_queue_has_work(f->queue, readers_want_more(f))) {
+        if (overflow_step(&f->overflow, f->queue, readers_want_more(f))) continue;
+        abort_sync(f, "its temporary file cannot be read");
+        return;
+    }
+    if (f->snapshot == NULL && !has_queued(f)) ended(f, NULL);
 }
 
 static void note_no_delay(struct full_sync *f, struct replica *replica, void *arg) {
@@ -375,7 +449,7 @@ static bool delay_is_over(struct full_sync *f, unsigned waiting) {
 }
 
 void full_sync_turn(struct full_sync *f) {
-    if (unlikely(f->any_loading) || unlikely(f->backpressure.bytes)) update_backpressure(f);
+    if (unlikely(f->any_behind)) streams_turn(f);
     if (unlikely(f->spool != NULL)) spool_turn(f->spool);
     if (unlikely(full_sync_active(f))) {
         const char *reason = persist_must_end(f->parts.persist);
@@ -388,6 +462,7 @@ void full_sync_turn(struct full_sync *f) {
         } else if (reason && f->snapshot) {
             abort_sync(f, reason);
         }
+        if (f->queue && !f->aborted) drain_queue(f);
         return;
     }
     if (likely(f->parts.replicas->count == 0)) {
@@ -419,7 +494,7 @@ static void check_progress(struct full_sync *f, struct replica *replica, void *a
     size_t unsent = f->parts.replicas->parts.unsent(replica->session);
     if (unsent < replica->unsent || unsent == 0) replica->moved_us = now_us;
     replica->unsent = unsent;
-    replica->owed = stream_waits_for(replica) ? f->parts.stream->applied - replica->sent : 0;
+    replica->owed = stream_waits_for(replica) ? overflow_stream_memory(replica) : 0;
     session_output_pending(replica->session); /* has its output limit checked */
     if (now_us - replica->moved_us <= (int64_t)*f->parts.timeout_s * 1000000) return;
     char name[IO_ADDR_TEXT_MAX + 16];
@@ -437,8 +512,10 @@ void full_sync_cron(struct full_sync *f) {
 
 void full_sync_init(struct full_sync *f, const struct full_sync_parts *parts, struct exec *exec) {
     f->parts = *parts;
+    f->overflow =
+        (struct overflow){.persist = parts->persist, .pool = parts->pool, .appendonly = parts->appendonly};
     f->target = (struct snapshot_target){f, ready, take};
-    f->spool_events = (struct spool_events){f, length_known, take, ready, snapshot_done};
+    f->spool_events = (struct spool_events){f, length_known, send_piece, ready, snapshot_done};
     exec_add_hook(
         exec, &(struct exec_hook){HOOK_SYNC_BACKPRESSURE, f, has_backpressure, .admit = exec_hold_writes});
     backpressure_init(&f->backpressure, parts->io);

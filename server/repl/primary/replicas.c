@@ -62,6 +62,7 @@ void replicas_session_gone(void *owner, struct session *s) {
         if (--r->count == 0) r->alone_since_us = io_now_us(r->parts.io);
     }
     if (replica->far) site_link_destroy(&replica->far);
+    if (replica->stream_queue) file_queue_destroy(&replica->stream_queue);
     mem_free(replica->announced_host);
     mem_free(replica->member);
     mem_free(replica->part);
@@ -80,6 +81,7 @@ void replicas_init(struct replicas *r, const struct replicas_parts *parts) {
 struct replica *replicas_of(struct replicas *r, struct session *s) {
     if (s->replica) return s->replica;
     struct replica *replica = s->replica = mem_zalloc(sizeof(*replica));
+    replica->replicas = r;
     replica->session = s;
     list_append(&r->all, &replica->link);
     return replica;
@@ -134,24 +136,30 @@ void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, 
 
 /* --- the stream --- */
 
+void replica_lend_stream(struct replica *replica, struct backlog *backlog, uint64_t from, uint64_t to) {
+    struct resp_writer *w = replica_output(replica);
+    if (replica->state == REPLICA_SYNCING) {
+        char head[32];
+        must(replica->capa_frames);
+        resp_raw(w, head, (size_t)snprintf(head, sizeof(head), "L%llu\r\n", (unsigned long long)(to - from)));
+    }
+    backlog_lend(backlog, from, to, w);
+    session_output_pending(replica->session);
+}
+
 uint64_t replica_queue_stream(struct replicas *r, struct replica *replica) {
     struct repl_stream *stream = r->parts.stream;
-    struct resp_writer *w = replica_output(replica);
     uint64_t end = stream->applied, bytes = end - replica->sent;
-    if (replica->sent == end || replica->snapshot_only) return 0;
+    if (replica->sent == end || replica->snapshot_only || replica->stream_queue) return 0;
     if (replica->state == REPLICA_SYNCING && replica->capa_frames) {
-        char head[32];
-        if (end - replica->sent < FRAME_MIN && r->parts.unsent(replica->session)) return 0;
-        int len = snprintf(head, sizeof(head), "L%llu\r\n", (unsigned long long)(end - replica->sent));
-        resp_raw(w, head, (size_t)len);
+        if (bytes < FRAME_MIN && r->parts.unsent(replica->session)) return 0;
     } else if (!replica_takes_stream(replica)) {
         return 0;
     }
     must(replica->sent < end && backlog_has(&stream->backlog, replica->sent));
     replica->owed = 0;
-    backlog_lend(&stream->backlog, replica->sent, end, w);
+    replica_lend_stream(replica, &stream->backlog, replica->sent, end);
     replica->sent = end;
-    session_output_pending(replica->session);
     return bytes;
 }
 

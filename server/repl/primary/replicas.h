@@ -23,9 +23,11 @@ enum catch_up_state { CATCH_UP_NO, CATCH_UP_WANTED, CATCH_UP_COMPARING, CATCH_UP
 
 struct replica {
     struct link link;
-    struct session *session;    /* borrowed; the replica is freed when its session ends */
-    struct site_link *far;      /* owned; NULL unless it is at another site */
-    struct snapshot_part *part; /* owned; NULL unless it is a proxy that wants one */
+    struct replicas *replicas;       /* borrowed; the list that it is in */
+    struct session *session;         /* borrowed; the replica is freed when its session ends */
+    struct site_link *far;           /* owned; NULL unless it is at another site */
+    struct snapshot_part *part;      /* owned; NULL unless it is a proxy that wants one */
+    struct file_queue *stream_queue; /* owned, or NULL; has the stream up to `sent` (overflow.c) */
     enum replica_state state;
     enum catch_up_state catch_up;
     uint64_t sent; /* the offset up to which it was sent the stream; invariant: sent <= the applied offset */
@@ -36,7 +38,7 @@ struct replica {
     int64_t syncing_us; /* when it last said that it is still syncing */
     int64_t moved_us;   /* when its connection last made progress with the snapshot */
     size_t unsent;      /* its unsent output at the last check, plus the chunks added since */
-    uint64_t owed;      /* stream bytes that wait for the end of its snapshot */
+    uint64_t owed;      /* stream bytes in memory that are not in its connection yet */
     int port;
     char *member;                 /* its member id, owned; NULL: it sent none */
     uint64_t epoch;               /* it links only to the primary of this epoch, by its own report */
@@ -130,6 +132,8 @@ void replicas_add(struct replicas *r, struct replica *replica, enum replica_stat
 void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, bool has_durable,
                   uint64_t durable);
 
+/* Adds these bytes of the stream to its output, in a frame if its snapshot is still being sent. */
+void replica_lend_stream(struct replica *replica, struct backlog *backlog, uint64_t from, uint64_t to);
 /* Adds the new part of the stream to the replica's output, if its state allows. Returns the bytes added. */
 uint64_t replica_queue_stream(struct replicas *r, struct replica *replica);
 /* Call at the end of a turn. Sends the new part of the stream to the replicas that are not far. */

@@ -16,10 +16,10 @@ static void retain(void *owner) {
 
 static void release(void *owner) {
     struct shared_chunk *chunk = owner;
-    must(chunk->refs > 0 && *chunk->unsent >= chunk->bytes.len);
+    must(chunk->refs > 0 && *chunk->unsent >= chunk->bytes.cap);
     if (--chunk->refs) return;
     struct mem_account *outer = mem_account_enter(chunk->account);
-    *chunk->unsent -= chunk->bytes.len;
+    *chunk->unsent -= chunk->bytes.cap;
     buf_deinit(&chunk->bytes);
     mem_free_sized(chunk, sizeof(*chunk));
     mem_account_enter(outer);
@@ -32,7 +32,7 @@ struct shared_chunk *shared_chunk_create(struct buf *bytes, struct mem_account *
     struct shared_chunk *chunk = mem_alloc(sizeof(*chunk));
     *chunk = (struct shared_chunk){1, *bytes, account, unsent};
     *bytes = (struct buf){0};
-    *unsent += chunk->bytes.len;
+    *unsent += chunk->bytes.cap;
     mem_account_enter(outer);
     return chunk;
 }

@@ -8,7 +8,7 @@
 
 struct shared_chunk;
 
-/* Takes `bytes`, which are charged to `account`, and adds their length to *unsent until they are freed.
+/* Takes `bytes`, which are charged to `account`, and adds their memory to *unsent until they are freed.
  * The caller holds one reference until shared_chunk_release. */
 struct shared_chunk *shared_chunk_create(struct buf *bytes, struct mem_account *account, size_t *unsent);
 size_t shared_chunk_len(const struct shared_chunk *chunk);

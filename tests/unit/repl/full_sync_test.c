@@ -13,7 +13,8 @@ static void a_buffer_that_is_refilled_as_it_drains_is_progress(void **state) {
     world_settle(w);
     struct session session;
     struct replica replica = {.session = &session, .state = REPLICA_SYNCING, .unsent = 1000};
-    struct replicas replicas = {.parts.unsent = always_full};
+    struct replicas replicas = {.parts.unsent = always_full, .parts.stream = &s->repl.stream};
+    replica.replicas = &replicas;
     struct full_sync sync = s->repl.full_sync;
     struct mem_account *before = mem_account_enter(&s->persist.buffers);
     struct buf chunk = {0};
