@@ -129,6 +129,27 @@ static bool keep_other(struct snapshot_file *f) {
     return ok;
 }
 
+/* Whether the names are equal apart from their first number, which is the process id. */
+static bool differs_only_in_pid(const char *name, const char *own) {
+    static const char digits[] = "0123456789";
+    size_t at = strcspn(own, digits);
+    if (strncmp(name, own, at) != 0 || strcmp(name, own) == 0) return false;
+    size_t len = strspn(name + at, digits);
+    return len && strcmp(name + at + len, own + at + strspn(own + at, digits)) == 0;
+}
+
+/* Only the holder of our lock writes a temporary file of this name and origin, so its process has ended. */
+static void remove_if_abandoned(void *owner, const char *name) {
+    const struct snapshot_file *f = owner;
+    if (!differs_only_in_pid(name, strrchr(f->temp, '/') + 1)) return;
+    char *path = path_in(f->folder, name);
+    struct file_head head;
+    if (file_head_read(f->io, path, &head) == 0 && origin_same(&head.origin, &f->origin) &&
+        io_disk_unlink(f->io, path) == 0)
+        log_notice(f->log, "Removed %s, an unfinished snapshot of an earlier process", path);
+    mem_free(path);
+}
+
 void snapshot_file_commit(struct snapshot_file *f) {
     if (f->error[0] || !is_open(f)) return;
     uint64_t crc = f->checksum ? f->crc : 0;
@@ -144,6 +165,8 @@ void snapshot_file_commit(struct snapshot_file *f) {
         return;
     io_disk_identify(f->io, f->path, &f->known);
     failed(f, "Error making the new name of the DB file durable", io_disk_sync_dir(f->io, f->folder));
+    bool is_locked = f->keeps_others || f->makes_folder; /* a save, or a base of the append-only file */
+    if (is_locked && f->error[0] == 0) io_disk_list(f->io, f->folder, remove_if_abandoned, f);
     io_lockfile_release(&f->lock);
 }
 
