@@ -287,6 +287,7 @@ void order_after_request(struct exec *x, const struct exec_request *r) {
     struct slice behind = s->ops && s->ops->input_behind ? s->ops->input_behind(s, r) : SLICE("");
     if (!(s->flags & SESSION_QUEUED)) p = join(o, r, behind.len);
     if ((place = place_of_next_request(p))) add_found_keys(o, place);
+    must(place || !hook_holds(x, HOOK_ORDER, s)); /* only a place resumes it */
     forget_found_keys(o);
     see_input(o, p, behind);
 }
@@ -298,11 +299,12 @@ static struct exec_verdict admit(void *order, struct call *request) {
     struct order *o = order;
     struct session *s = request->session;
     if (request->flags & CALL_PROBE || o->exec->running != s) return EXEC_PASS;
+    if (s->flags & SESSION_MULTI && request->spec->id != CMD_EXEC)
+        return EXEC_PASS; /* WATCH only fails there */
     const struct place *place = place_of_next_request(pipeline_of(o, s));
     if (place) return has_turn(place) ? EXEC_PASS : EXEC_HOLD;
     bool conflicts = false;
-    if (request->spec->id == CMD_EXEC && s->flags & SESSION_MULTI)
-        put_transaction(request->keyspace, &o->accesses, s);
+    if (s->flags & SESSION_MULTI) put_transaction(request->keyspace, &o->accesses, s);
     put_command(request->keyspace, &o->accesses, request->spec, request->argv, request->argc);
     if (o->accesses.len) order_leave(o->exec, s); /* it was not foreseen, as behind a refused MULTI */
     ACCESSES_EACH(a, &o->accesses) conflicts = conflicts || key_queues_would_wait(&o->keys, *a);

@@ -27,6 +27,7 @@ CASES = [
     [UNION + "; MULTI; SET k 1; DISCARD; MULTI; SET k 2", "!INCR k"],
     [UNION + "; WATCH k; MULTI; SUNIONSTORE e a b; EXEC", "INCR k"],
     ["WATCH k; MULTI; " + UNION + "; SET j 1; EXEC", "!GET k", "INCR k", "INCR j"],
+    [UNION, "!MULTI; WATCH d; SET k 1; EXEC"],
     [UNION + "; PUBLISH news 1", "PUBLISH news 2", "!PUBLISH other 1"],
     [UNION, "EVAL return(redis.call('scard',KEYS[1])) 1 d", "!EVAL return(redis.call('incr','k')) 0"],
     [UNION, "EVAL return{redis.call('incr','k'),redis.call('del','d')} 0", "SADD d new"],
@@ -34,7 +35,7 @@ CASES = [
 ]
 DRAWN = ["SUNIONSTORE %s %s %s", "SDIFFSTORE %s %s %s", "SINTERCARD 2 %s %s", "SADD %s %s", "SCARD %s", "DEL %s", "RENAME %s %s", "EXISTS %s %s",
          "COPY %s %s REPLACE", "SMOVE %s %s 150", "MULTI; SUNIONSTORE %s %s; SREM %s 120; EXEC", "WATCH %s; MULTI; SADD %s %s; EXEC",
-         "EVAL return(redis.call('sadd',KEYS[1],ARGV[1])) 1 %s %s"]
+         "EVAL return(redis.call('sadd',KEYS[1],ARGV[1])) 1 %s %s", "MULTI", "EXEC", "WATCH %s", "RESET"]
 
 
 def parse(text):
