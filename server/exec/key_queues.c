@@ -84,7 +84,8 @@ bool key_queues_conflict_before(const struct key_queues *all, struct key_access 
     if (!key_queues_would_wait(all, access)) return false;
     const struct link *of_key = map_get(&all->by_key, name_of(&access));
     LIST_EACH(struct queued_access, c, of_key, link) {
-        if (c->waiter->ticket < ticket && (access.writes || c->access.writes)) return true;
+        if (c->waiter->ticket >= ticket) break;
+        if (access.writes || c->access.writes) return true;
     }
     return false;
 }

@@ -33,7 +33,7 @@ void key_queues_add(struct key_queues *all, struct key_waiter *waiter, struct ke
 void key_queues_release(struct key_queues *all, struct key_waiter *waiter);
 /* Whether a new access would have to wait. */
 bool key_queues_would_wait(const struct key_queues *all, struct key_access access);
-/* The same, counting only the waiters with lower tickets. */
+/* The same, counting only the accesses ahead of the first one with this ticket or a higher one. */
 bool key_queues_conflict_before(const struct key_queues *all, struct key_access access, uint64_t ticket);
 
 #endif
