@@ -81,8 +81,9 @@ static void put_use(void *collector, const struct key_use *use) {
     put_key(c, c->argv[use->arg], use->writes);
 }
 
+/* Even a read would abort the transaction, by deleting a key that has become due meanwhile. */
 static bool put_watched(const void *collector, int db, struct slice name) {
-    put_key(collector, name, false);
+    put_key(collector, name, true);
     return false;
 }
 
@@ -193,7 +194,8 @@ static void see_request(struct order *o, struct pipeline *p, const struct slice 
     if (out->len && (!p->in_multi || id == CMD_EXEC)) add_place(o, p, out);
     buf_recycle(&o->accesses);
     p->seen++;
-    if (id == CMD_WATCH) put_command(o->exec->keyspace, &p->for_exec, spec, argv, argc);
+    for (int i = 1; id == CMD_WATCH && !p->in_multi && i < argc; i++)
+        put_watched(&(struct collector){o->exec->keyspace, .out = &p->for_exec}, 0, argv[i]);
     if (id == CMD_MULTI) p->in_multi = true;
     if (id == CMD_EXEC || id == CMD_DISCARD || id == CMD_RESET) {
         p->in_multi = false;

@@ -480,7 +480,7 @@ static void run_at_once(const struct bound *bound, struct call *call) {
         bound->run(call);
 }
 
-/* No other request has changed its keys while it kept its place, so it runs at the time at which it began. */
+/* No other request has written its keys while it kept its place, so it runs at the time at which it began. */
 static int64_t time_of(const struct slices *s, const struct call *request) {
     JOBS_EACH(job, s) {
         if (job->session == request->session && !job->run.is_outdated && has_kept_place(s, job))

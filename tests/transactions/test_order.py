@@ -26,7 +26,7 @@ CASES = [
     [UNION + "; MULTI; SET k 1; SET j 1; EXEC", "MGET k other", "INCR j"],
     [UNION + "; MULTI; SET k 1; DISCARD; MULTI; SET k 2", "!INCR k"],
     [UNION + "; WATCH k; MULTI; SUNIONSTORE e a b; EXEC", "INCR k"],
-    ["WATCH k; MULTI; " + UNION + "; SET j 1; EXEC", "!GET k", "INCR k", "INCR j"],
+    ["WATCH k; MULTI; " + UNION + "; SET j 1; EXEC", "GET k", "INCR k", "INCR j"],
     [UNION, "!MULTI; WATCH d; SET k 1; EXEC"],
     [UNION + "; PUBLISH news 1", "PUBLISH news 2", "!PUBLISH other 1"],
     [UNION, "EVAL return(redis.call('scard',KEYS[1])) 1 d", "!EVAL return(redis.call('incr','k')) 0"],
