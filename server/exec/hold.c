@@ -43,7 +43,8 @@ static bool has_held_key(const struct key_test *test, const struct command_spec 
 
 struct exec_verdict exec_hold_writes_to(const struct call *call, exec_key_test *holds, void *owner) {
     const struct key_test test = {holds, owner, call->db};
-    if (!(call->command_flags & COMMAND_WRITE)) return EXEC_PASS;
+    if (!(call->command_flags & COMMAND_WRITE) || call->session->flags & SESSION_LEFT_IN_HOLD)
+        return EXEC_PASS;
     if (call->spec->id != CMD_EXEC)
         return has_held_key(&test, call->spec, call->argv, call->argc) ? EXEC_HOLD : EXEC_PASS;
     for (size_t i = 0; i < session_multi_count(call->session); i++) {
@@ -211,6 +212,11 @@ bool hold_is_brief(const struct exec *x, const struct session *s) {
     for (size_t i = 0; s->wait && i < sizeof(brief) / sizeof(*brief); i++)
         if (hook_holds(x, brief[i], s)) return true;
     return false;
+}
+
+bool hold_is_backpressure(const struct exec *x, const struct session *s) {
+    return hook_holds(x, HOOK_SNAPSHOT_BACKPRESSURE, s) || hook_holds(x, HOOK_SYNC_BACKPRESSURE, s) ||
+           hook_holds(x, HOOK_AOF_BACKPRESSURE, s) || hook_holds(x, HOOK_EXPORT_BACKPRESSURE, s);
 }
 
 void exec_resume_held(struct session *s) {

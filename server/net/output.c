@@ -490,8 +490,11 @@ static void flush(struct client *c) {
     if (unlikely(c->session.flags & SESSION_CLOSE_NOW)) return;
     if (unlikely(c->state & CLIENT_EOF)) {
         if (!client_is_served(c)) c->session.flags |= SESSION_CLOSE_AFTER_REPLY;
-        if (!c->session.marks_errors && hold_is_brief(c->net->exec, &c->session))
+        if (!(c->session.flags & SESSION_LEFT_IN_HOLD) && session_is_held(&c->session) &&
+            client_is_held_briefly(c)) {
             c->session.flags |= SESSION_LEFT_IN_HOLD;
+            if (hold_is_backpressure(c->net->exec, &c->session)) exec_resume_held(&c->session);
+        }
     }
     if (likely(!exec_session_has_yielded(c->net->exec, &c->session)) || exec_is_listening(c->net->exec))
         collect(c); /* else it is still being written */

@@ -4,6 +4,7 @@ import pathlib
 import random
 import re
 import select
+import socket
 
 import pytest
 
@@ -135,3 +136,15 @@ def test_the_pop_of_a_closed_client_takes_no_later_job(pair):
         pair.send(UNION + "; BLPOP jobs 0")[0].close()
         pusher, _ = pair.send("RPUSH jobs 1; LLEN jobs")
     assert [pusher.read(), pusher.read()] == [1, 1]
+
+
+def test_writes_that_backpressure_holds_run_when_their_client_closes(sandbox):
+    server = sandbox.server("--save", "", "--rdb-key-save-delay", 100000000, "--snapshot-buffer-max", "1kb")
+    admin, writer = server.connect(), server.connect()
+    replies(admin, [("SETRANGE", key, 100000, "x") for key in "abc"] + [("BGSAVE",)])
+    wait_until(lambda: server.info("persistence")["current_save_keys_processed"], "the buffers are full")
+    writer.socket.sendall(b"DEL a b c\r\nSET done 1\r\n")
+    wait_until(lambda: server.info("clients")["blocked_clients"] or admin.run("EXISTS", "done"), "the server has the writes")
+    writer.socket.shutdown(socket.SHUT_WR)
+    assert [writer.read(), writer.read()] == [3, b"OK"]
+    admin.run("CONFIG", "SET", "rdb-key-save-delay", 0)
