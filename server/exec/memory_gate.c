@@ -118,7 +118,8 @@ static bool must_wait(void *owner, const struct database *db, const struct comma
                       const struct slice *argv, int argc) {
     bool script_may_write = (spec->acl & ACL_SCRIPTING) && (spec->flags & COMMAND_MAY_REPLICATE);
     const struct keyspace *ks = ((struct memory_gate *)owner)->keyspace;
-    bool may_grow = (spec->flags & COMMAND_DENYOOM) || script_may_write || savings_are_at_risk(spec);
+    bool may_grow =
+        (spec->flags & COMMAND_DENYOOM) || script_may_write || savings_are_at_risk(spec, argv, argc);
     if (!may_grow) /* LPOP too may bring a value back for good */
         return evict_awaits_disk(ks) && (spec->flags & COMMAND_WRITE) && spec->key_spec_count &&
                command_needs_values(spec, argv, argc);

@@ -13,12 +13,7 @@ static bool change_unpacks(const struct call *call, const struct entry *e) {
     return entry_type(e) == VALUE_JSON && !compressor->accepts(compressor->owner, e);
 }
 
-static bool removal_unpacks(const struct call *call, const struct entry *e) {
-    bool is_root = call->argc < 3 || slice_is(call->argv[2], "$") || slice_is(call->argv[2], ".");
-    return !is_root && change_unpacks(call, e);
-}
-
-static undoing_test *test_of(const struct command_spec *spec) {
+static undoing_test *test_of(const struct command_spec *spec, const struct slice *argv, int argc) {
     switch (spec->id) {
     case CMD_HEXPIRE:
     case CMD_HEXPIREAT:
@@ -27,7 +22,8 @@ static undoing_test *test_of(const struct command_spec *spec) {
     case CMD_HGETEX: return hash_gets_first_deadline;
     case CMD_JSON_DEL:
     case CMD_JSON_FORGET:
-    case CMD_JSON_CLEAR: return removal_unpacks;
+    case CMD_JSON_CLEAR:
+        return argc < 3 || slice_is(argv[2], "$") || slice_is(argv[2], ".") ? NULL : change_unpacks;
     case CMD_JSON_ARRPOP:
     case CMD_JSON_ARRTRIM:
     case CMD_JSON_TOGGLE:
@@ -38,12 +34,12 @@ static undoing_test *test_of(const struct command_spec *spec) {
     }
 }
 
-bool savings_are_at_risk(const struct command_spec *spec) {
-    return test_of(spec) != NULL;
+bool savings_are_at_risk(const struct command_spec *spec, const struct slice *argv, int argc) {
+    return test_of(spec, argv, argc) != NULL;
 }
 
 bool savings_are_undone(const struct call *call) {
-    undoing_test *undoes = test_of(call->spec);
+    undoing_test *undoes = test_of(call->spec, call->argv, call->argc);
     if (undoes == NULL) return false;
     const struct borrowed_keys *borrowed = call->keyspace->borrowed;
     struct slice key = call->argv[1];

@@ -8,7 +8,7 @@
 #include "server/keyspace/request/call.h"
 
 /* Whether the command is one of those others. */
-bool savings_are_at_risk(const struct command_spec *spec);
+bool savings_are_at_risk(const struct command_spec *spec, const struct slice *argv, int argc);
 /* Whether it is, and this call would undo the saving of its key. */
 bool savings_are_undone(const struct call *call);
 

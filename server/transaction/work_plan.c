@@ -271,7 +271,10 @@ static void collect_flags(struct work *w, const struct call *call) {
             /* RENAME needs no memory on one server, but does on the shard that gets the value. */
             bool gets_data = step->spans && w->uses[step->first_use + k].use.stores;
             w->shards[work_key_of(w, step, k)->part].part.command_flags |=
-                flags | (gets_data || savings_are_at_risk(step->words.spec) ? COMMAND_DENYOOM : 0);
+                flags |
+                (gets_data || savings_are_at_risk(step->words.spec, step->words.argv, step->words.argc)
+                     ? COMMAND_DENYOOM
+                     : 0);
         }
         if (has_unknown_flags(step, call)) mark_script_shards(w, step);
         w->needs_trial |= command_searches_keys(step->words.spec) || needs_keys_by_pattern(&step->words);
