@@ -113,7 +113,8 @@ def test_torc_follows_redis(sandbox, redis8, rng):
     redis, torc, redis_replica = node.connect(), follow(sandbox, node), follow(sandbox, node, redis8.server)
     for key in range(ROUNDS):
         for words in commands(rng, key, portable=False):
-            run(redis, *words)
+            if not {"MAXLEN", "~", "ACKED"} <= set(words):  # Redis's replica may trim less than its primary and Torc do
+                run(redis, *words)
     assert_follows(redis, follow(sandbox, node), range(ROUNDS))
     # What Redis propagates does not always reproduce its data (MINID ~ with ACKED), so its own replica is the reference.
     for replica in (torc, redis_replica):
