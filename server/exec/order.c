@@ -12,6 +12,7 @@
 #include "common/resp/resp_parser.h"
 #include "server/exec/exec_int.h"
 #include "server/exec/key_queues.h"
+#include "server/exec/trials.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/request/watch.h"
 #include <sys/param.h>
@@ -31,7 +32,8 @@ struct place {
     struct pipeline *pipeline;
     uint64_t request; /* its number in the pipeline */
     int64_t since_ms;
-    bool awaits_all; /* earlier places, because its keys are unknown */
+    bool hides_keys; /* it has a script that may use undeclared keys, and later requests may pass it */
+    bool awaits_all; /* earlier places, because such a key has met a conflict */
 };
 
 /* The received requests of a queued session. Those without keys have no place. */
@@ -42,6 +44,7 @@ struct pipeline {
     uint64_t ran, seen;  /* requests, since the session joined */
     size_t unseen_bytes; /* at the end of its input */
     bool in_multi;       /* behind the requests seen */
+    bool hides_keys;     /* a command since the last place does */
     struct buf for_exec; /* struct key_access: of the watches and queued commands there */
 };
 
@@ -154,6 +157,15 @@ static void exempt_memory(struct order *o) {
     evict_exempt(o->exec->keyspace, &o->memory, o->keys.count * ACCESS_BYTES);
 }
 
+/* Unknown keys conflict with all. Beside a long command that is Redis's stall. Beside the disk it would stop
+ * the server at each cold value, so it waits until the order can be told: when the client has given up. */
+static void stop_later_requests(struct order *o, struct place *place) {
+    if (place->hides_keys)
+        key_queues_add(&o->keys, &place->waiter,
+                       (struct key_access){ALL_DATA, .writes = true, .never_waits = true});
+    place->hides_keys = false;
+}
+
 static void add_place(struct order *o, struct pipeline *p, const struct buf *accesses) {
     struct place *place = mem_alloc(sizeof(*place));
     *place = (struct place){{.ticket = o->next_ticket++},
@@ -163,6 +175,9 @@ static void add_place(struct order *o, struct pipeline *p, const struct buf *acc
     list_append(&o->places, &place->in_queue);
     list_append(&p->places, &place->in_pipeline);
     ACCESSES_EACH(a, accesses) key_queues_add(&o->keys, &place->waiter, *a);
+    place->hides_keys = p->hides_keys;
+    p->hides_keys = false;
+    if (exec_hook_is_active(o->exec, HOOK_SLICED_KEYS)) stop_later_requests(o, place);
     exempt_memory(o);
     hook_set_put(&o->exec->hooks.for_all, HOOK_ORDER, true); /* for the rest of this batch */
 }
@@ -191,6 +206,7 @@ static void see_request(struct order *o, struct pipeline *p, const struct slice 
     unsigned id = spec ? spec->id : CMD_COUNT;
     struct buf *out = p->in_multi ? &p->for_exec : &o->accesses;
     if (spec) put_command(o->exec->keyspace, out, spec, argv, argc);
+    p->hides_keys |= spec && exec_may_use_undeclared_keys(o->exec, spec, argv);
     if (out->len && (!p->in_multi || id == CMD_EXEC)) add_place(o, p, out);
     buf_recycle(&o->accesses);
     p->seen++;
@@ -198,7 +214,7 @@ static void see_request(struct order *o, struct pipeline *p, const struct slice 
         put_watched(&(struct collector){o->exec->keyspace, .out = &p->for_exec}, 0, argv[i]);
     if (id == CMD_MULTI) p->in_multi = true;
     if (id == CMD_EXEC || id == CMD_DISCARD || id == CMD_RESET) {
-        p->in_multi = false;
+        p->in_multi = p->hides_keys = false;
         buf_recycle(&p->for_exec);
     }
 }
@@ -231,6 +247,7 @@ static struct pipeline *join(struct order *o, const struct exec_request *r, size
     map_put(&o->pipelines, SESSION_KEY(s), p);
     s->flags |= SESSION_QUEUED;
     put_transaction(o->exec->keyspace, &p->for_exec, s);
+    p->hides_keys = multi_runs_scripts(s);
     if (!r->done) see_request(o, p, r->argv, r->argc);
     return p;
 }
@@ -250,6 +267,12 @@ void order_input_grew(struct exec *x, struct session *s, struct slice input, siz
     struct pipeline *p = pipeline_of(x->order, s);
     p->unseen_bytes += new_bytes;
     if (s->wait) see_input(x->order, p, input);
+}
+
+void order_input_ended(struct exec *x, struct session *s) {
+    struct pipeline *p = pipeline_of(x->order, s);
+    if (p == NULL) return;
+    LIST_EACH(struct place, place, &p->places, in_pipeline) stop_later_requests(x->order, place);
 }
 
 /* Later places may have been granted these keys, so only new requests wait for them. */
@@ -332,11 +355,8 @@ bool order_stops_script(struct exec *x, const struct call *command) {
     return false;
 }
 
-/* Its further keys are unknown. So all requests wait for a long command then, as they would on Redis. */
 void order_hold_script(struct exec *x, struct call *request) {
     struct order *o = x->order;
-    if (exec_hook_is_active(x, HOOK_SLICED_KEYS))
-        put(&o->found, (struct key_access){ALL_DATA, .writes = true});
     o->script_awaits_all = true;
     hold_session(x, HOOK_ORDER, request);
     if (request->session->flags & SESSION_HALTED) forget_found_keys(o);

@@ -148,8 +148,7 @@ struct eval_script *eval_load(struct eval *e, struct slice text, bool keep, stru
         s->text = (struct slice){mem_strndup(text.ptr, text.len), text.len};
         s->hash = hash;
         s->flags = flags;
-        s->declares_keys = (e->runner->parts.keyspace->conf.slotted || e->runner->parts.keyspace->disk) &&
-                           script_uses_only_declared_keys(c.text);
+        s->declares_keys = script_uses_only_declared_keys(c.text);
         s->function = c.function;
         list_init(&s->used);
         map_put(&e->scripts, (struct slice){s->digest, SHA1_HEX_CHARS}, s);

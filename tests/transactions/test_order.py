@@ -30,7 +30,8 @@ CASES = [
     ["WATCH k; MULTI; " + UNION + "; SET j 1; EXEC", "GET k", "INCR k", "INCR j"],
     [UNION, "!MULTI; WATCH d; SET k 1; EXEC"],
     [UNION + "; PUBLISH news 1", "PUBLISH news 2", "!PUBLISH other 1"],
-    [UNION, "EVAL return(redis.call('scard',KEYS[1])) 1 d", "!EVAL return(redis.call('incr','k')) 0"],
+    [UNION, "!EVAL return(redis.call('scard',KEYS[1])) 1 e", "EVAL return(redis.call('scard',KEYS[1])) 1 d",
+     "!EVAL return(redis.call('incr','k')) 0"],
     [UNION, "EVAL return{redis.call('incr','k'),redis.call('del','d')} 0", "SADD d new"],
     [UNION, "WATCH j; MULTI; INCR k; EVAL return(redis.call('exists','d')) 0; EXEC", "INCR k", "INCR j"],
 ]
@@ -122,6 +123,15 @@ def test_a_request_keeps_its_place_when_it_comes_later_or_its_client_closes(pair
         first.close()
         last, _ = pair.send("RPUSH k 4; LRANGE k 0 -1")
     assert [last.read(), last.read()] == [4, [b"1", b"2", b"3", b"4"]]
+
+
+@pytest.mark.parametrize("form", ["%s", "MULTI; %s; EXEC", "SCARD d; %s"])
+def test_an_abandoned_script_is_not_overtaken_on_a_key_that_it_has_not_declared(pair, form):
+    with pair.stalled():
+        pair.send(UNION)
+        pair.send(form % "EVAL redis.call('set','job:'..ARGV[1],'old') 1 a 7")[0].close()
+        writer, waits = pair.send("SET job:7 new")
+    assert waits and writer.read() == b"OK" and writer.run("GET", "job:7") == b"new"
 
 
 @pytest.mark.parametrize("obstacle", ["BLPOP empty 0", "WAIT 1 0", "QUIT"])
