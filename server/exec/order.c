@@ -22,9 +22,11 @@
 #define AHEAD_BYTES    ((size_t)128 << 10)
 #define ACCESS_BYTES   160 /* with its part of the map and of its place */
 
-/* Two keys that stand for many. */
+/* Keys that stand for many. */
 #define ALL_DATA   0 /* a flush writes it, and every other request for data reads it */
 #define ALL_WRITES 1 /* by it, a scan waits for the earlier writes, and delays no later one */
+#define ALL_NAMES  2 /* by it, later writes wait for KEYS and DBSIZE, whose replies are those of one instant \
+                      */
 
 struct place {
     struct key_waiter waiter;
@@ -101,6 +103,8 @@ static void put_command(const struct keyspace *ks, struct buf *out, const struct
     struct exec_condition condition;
     if (spec->id == CMD_PUBLISH || spec->id == CMD_SPUBLISH)
         put(out, (struct key_access){~hash_slice(&ks->secret, argv[1]), .writes = true});
+    for (int i = 1; (spec->id == CMD_SUBSCRIBE || spec->id == CMD_SSUBSCRIBE) && i < argc; i++)
+        put(out, (struct key_access){~hash_slice(&ks->secret, argv[i]), .never_waits = true});
     for (int arg = 1; spec->id == CMD_EXEC && exec_condition_next(argv, argc, &arg, &condition);)
         put_key(&c, argv[condition.key_arg], false);
     bool uses_data =
@@ -112,6 +116,9 @@ static void put_command(const struct keyspace *ks, struct buf *out, const struct
         put(out, (struct key_access){ALL_WRITES, .writes = true});
     else if (spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE))
         put(out, (struct key_access){ALL_WRITES, .never_waits = true});
+    bool lists_all = spec->id == CMD_KEYS || spec->id == CMD_DBSIZE;
+    if (lists_all || spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE))
+        put(out, (struct key_access){ALL_NAMES, .writes = lists_all});
 }
 
 static void put_transaction(const struct keyspace *ks, struct buf *out, const struct session *s) {

@@ -18,7 +18,8 @@ CASES = [
     [UNION, "EXISTS d", "SADD a new", "SCARD a", "!SET k 1", "!GET k"],
     [UNION, "FLUSHDB", "SET k 1", "!PING"],
     [UNION, "SWAPDB 0 1", "SELECT 1; SCARD d"],
-    [UNION, "DBSIZE", "KEYS d", "!GET k"],
+    [UNION, "DBSIZE", "KEYS k", "!GET k", "SET k 1"],
+    [UNION, "SCAN 0 MATCH d COUNT 1000", "!SET k 1"],
     [UNION + "; SUNIONSTORE e a b; DEL b", "SADD b new", "EXISTS e"],
     [UNION + "; SET k old", "SET k new; SET j 1", "GET j", "!INCR other"],
     [UNION + "; GET k", "!GET k", "SET k 1", "GET k"],
@@ -139,6 +140,12 @@ def test_no_request_waits_for_a_pipeline_that_has_stopped(pair, obstacle):
     with pair.stalled():
         sent = [pair.send(text) for text in (UNION + "; " + obstacle + "; SET k 5", "INCR k")]
     assert sent[1][1] and sent[1][0].read() == 1
+
+
+def test_a_message_waits_for_an_earlier_subscription(pair):
+    with pair.stalled():
+        sent = [pair.send(text) for text in (UNION + "; SUBSCRIBE news", "PUBLISH news 1")]
+    assert sent[1][0].read() == 1
 
 
 def test_the_pop_of_a_closed_client_takes_no_later_job(pair):

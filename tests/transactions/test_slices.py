@@ -285,10 +285,11 @@ def test_other_clients_of_a_proxy_go_on(sandbox):
     assert b"keyspace_hits:1\r" in admin.run("INFO", "stats")
     writer.send("SREM", "{t}a", "absent")
     crosser.socket.sendall(b"".join(map(encode, parse("MULTI; SADD {t}a new; INCR a; INCR b; EXEC"))))
+    assert bystander.run("INCR", "{t}other") == 1
     scanners = [deployment.proxy.connect() for _ in range(3)]
     for scanner, command in zip(scanners, parse("KEYS {t}d; DBSIZE; SCAN 0 COUNT 1000")):
         scanner.send(*command)
-    assert [bystander.run("INCR", "{t}other") for _ in range(20)][-1] == 20
+    assert [bystander.run("GET", "{t}other") for _ in range(20)] == [b"1"] * 20
     admin.run("DEBUG", "SLICES", "ALL")
     assert scanners[0].read() == [b"{t}d"] and scanners[1].read() >= 3 and len(scanners[2].read()) == 2
     assert [client.read(), client.read(), writer.read()] == [600, 600, 0]
