@@ -38,12 +38,22 @@ bool savings_are_at_risk(const struct command_spec *spec, const struct slice *ar
     return test_of(spec, argv, argc) != NULL;
 }
 
-bool savings_are_undone(const struct call *call) {
-    undoing_test *undoes = test_of(call->spec, call->argv, call->argc);
-    if (undoes == NULL) return false;
+/* The entry of its first argument, if that saves memory. */
+static const struct entry *saving_entry(const struct call *call) {
     const struct borrowed_keys *borrowed = call->keyspace->borrowed;
     struct slice key = call->argv[1];
     struct database *db = borrowed ? borrowed->database_of(borrowed->owner, call->db, key) : call->db;
     const struct entry *e = database_find(db, key, hash_slice(&call->keyspace->secret, key)).entry;
-    return e && entry_encoding(e) == ENC_COMPRESSED && undoes(call, e);
+    return e && entry_encoding(e) == ENC_COMPRESSED ? e : NULL;
+}
+
+bool savings_are_undone(const struct call *call) {
+    undoing_test *undoes = test_of(call->spec, call->argv, call->argc);
+    const struct entry *e = undoes ? saving_entry(call) : NULL;
+    return e && undoes(call, e);
+}
+
+bool savings_may_be_undone(const struct call *call) {
+    if (!(call->spec->flags & COMMAND_DENYOOM)) return savings_are_undone(call);
+    return call->spec->first_key == 1 && saving_entry(call);
 }

@@ -11,5 +11,7 @@
 bool savings_are_at_risk(const struct command_spec *spec, const struct slice *argv, int argc);
 /* Whether it is, and this call would undo the saving of its key. */
 bool savings_are_undone(const struct call *call);
+/* The same for any write, which may then keep the saving after all. */
+bool savings_may_be_undone(const struct call *call);
 
 #endif

@@ -36,13 +36,14 @@ TABLE = [
     ("json", "no", RUNS, ["JSON.DEL KEY", "JSON.DEL KEY $", "JSON.CLEAR KEY ."]),
 ]
 FORMS = {"plain": lambda words: [words], "script": lambda words: [("EVAL", "return redis.call(unpack(ARGV))", 0, *words)],
+         "late": lambda words: [("EVAL", "redis.call('EXPIRE', ARGV[2], 9000) return redis.call(unpack(ARGV))", 0, *words)],
          "multi": lambda words: [("MULTI",), words, ("EXEC",)]}
 
 
 def cases():
     """The first command of a row runs in all forms. As in Redis, a full server queues nothing in MULTI."""
     for kind, option, outcome, commands in TABLE:
-        forms = ["script", "multi"] if outcome == STOPS else ["script"]
+        forms = ["script", "late", "multi"] if outcome == STOPS else ["script", "late"]
         for command, form in [(command, "plain") for command in commands] + [(commands[0], form) for form in forms]:
             yield pytest.param(kind, option, outcome, command, form, id="-".join((kind, option, form, *command.split())))
 

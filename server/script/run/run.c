@@ -33,6 +33,7 @@
 
 #define LIBRARY_US     500000 /* time limit for loading a library */
 #define DATA_EXPANSION 8
+#define EXCESS_SHARE   20                 /* of maxmemory: see lacks_memory */
 #define VM_BYTES_MIN   ((size_t)16 << 20) /* allowance beyond maxmemory, so a script can still free data */
 #define LOOK_AHEAD_US                                                                                        \
     100000 /* after its trial has failed, a script must find more keys in each such period */
@@ -335,6 +336,20 @@ static bool needs_memory(const struct call *call) {
            (borrowed && borrowed->moves_data(borrowed->owner, call));
 }
 
+/* In a full server. As in Redis, a script that has written runs to its end, but here it may multiply a
+ * value's size. So well above the limit, a script that has done that is refused at its first write. */
+static bool lacks_memory(struct runner *r, const struct call *call) {
+    if (!r->wrote && needs_memory(call)) return true;
+    if (!(call->spec->flags & COMMAND_WRITE) ||
+        evict_excess(call->keyspace) <= evict_limit(call->keyspace) / EXCESS_SHARE)
+        return false;
+    uint64_t id = hash_slice(&call->keyspace->secret, slice_of(r->name));
+    for (unsigned i = 0; i < UNDOING_SCRIPTS; i++)
+        if (r->undoing_scripts[i] == id) return !r->wrote;
+    if (savings_may_be_undone(call)) r->undoing_scripts[r->undoing_count++ % UNDOING_SCRIPTS] = id;
+    return false;
+}
+
 /* Whether the command is forbidden in scripts. DEBUG can lift the ban, but not for commands that need a
  * connection or run scripts themselves. */
 static bool is_denied(const struct runner *r, const struct command_spec *spec) {
@@ -403,8 +418,7 @@ static const char *rejection_of(struct runner *r, struct call *call) {
         !(borrowed && (shard_rules_needs_coordinator(call) || command_follows_links(call->spec))) &&
         !call->keyspace->follows && (error = lock_needs_check_script(call)) != NULL)
         return stop_for_key(r, error);
-    if (r->no_memory && !r->wrote && needs_memory(call) &&
-        !(r->flags & (SCRIPT_ALLOW_OOM | SCRIPT_NO_WRITES)))
+    if (r->no_memory && !(r->flags & (SCRIPT_ALLOW_OOM | SCRIPT_NO_WRITES)) && lacks_memory(r, call))
         return "OOM command not allowed when used memory > 'maxmemory'.";
     if (!proxied) return check_slot(r, call);
     error = shard_rules_check(&r->rules, call);

@@ -51,6 +51,8 @@ struct run_watch {
     void (*on_debug)(void *owner, lua_State *L); /* logs the arguments of redis.debug */
 };
 
+#define UNDOING_SCRIPTS 32
+
 /* Runs one script at a time. */
 struct runner {
     struct run_parts parts; /* all borrowed */
@@ -91,6 +93,10 @@ struct runner {
     struct buf digits, reply;
     struct shard_rules rules; /* set only for the script of a proxy */
     struct write_digests digests;
+
+    /* Hashes of the names of the latest scripts that have undone a saving in a full server. */
+    uint64_t undoing_scripts[UNDOING_SCRIPTS];
+    unsigned undoing_count;
 };
 
 void runner_init(struct runner *r, const struct run_parts *parts);
