@@ -82,10 +82,10 @@ static const struct conf_option options[] = {
     CONF_OPT_BOOL("aof-timestamp-enabled", FIELD, timestamps, "no"),
     CONF_OPT_BOOL("aof-rewrite-incremental-fsync", FIELD, incremental_fsync, "yes"),
     CONF_OPT_BOOL("aof-disable-auto-gc", FIELD, disable_auto_gc, "no", .apply = apply_gc),
-    CONF_OPT_STRING("backupdirname", FIELD, backup_folder_name, "backupdir", .flags = CONF_IMMUTABLE,
+    CONF_OPT_STRING("backupdirname", FIELD, backup_folder_name, "backupdir", .apply = conf_only_at_start,
                     .validate = backup_folder_name_ok),
     CONF_OPT_INT("backup-sealed-ttl", FIELD, backup_sealed_ttl_s, 0, INT_MAX, "0"),
-    CONF_OPT_STRING("preload-file", FIELD, preload_file, NULL, .flags = CONF_IMMUTABLE,
+    CONF_OPT_STRING("preload-file", FIELD, preload_file, NULL, .apply = conf_only_at_start,
                     .validate = aof_preload_validate),
 };
 

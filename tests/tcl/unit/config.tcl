@@ -230,6 +230,15 @@ start_server {tags {config external:skip}} {
         r config get save
     } {save {}}
 
+    test "A fixed option that Redis 7.2 lacks can be set to its present value" {
+        foreach {name other} {backupdirname other preload-file rdb:/other.rdb} {
+            set before [r config get $name]
+            assert_equal OK [r config set {*}$before]
+            assert_error "*immutable*" {r config set $name $other}
+            assert_equal $before [r config get $name]
+        }
+    } {} {torc}
+
     test "CONFIG REWRITE of everything is read back" {
         set before [r config get *]
         assert_equal OK [r debug config-rewrite-force-all]
