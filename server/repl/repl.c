@@ -384,7 +384,8 @@ static void on_second(struct io_timer *timer) {
     int64_t now_us = io_now_us(r->parts.io);
     uplink_cron(&r->uplink);
     warming_cron(&r->warming);
-    if (!r->parts.keyspace->paused && r->parts.keyspace->active_expire) local_keys_expire(&r->local_keys);
+    if (!r->parts.keyspace->paused && r->parts.keyspace->active_expire)
+        local_keys_expire(&r->local_keys, io_wall_us(r->parts.io) / 1000);
     full_sync_cron(&r->full_sync);
     replica_levels_cron(&r->levels);
     ping_replicas(r, now_us);

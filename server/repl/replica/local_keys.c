@@ -42,7 +42,7 @@ void local_keys_watch(struct local_keys *o, bool on) {
     unit_observers_changed(o->keyspace);
 }
 
-void local_keys_expire(struct local_keys *o) {
+void local_keys_expire(struct local_keys *o, int64_t now_ms) {
     struct keyspace *ks = o->keyspace;
     size_t cursor = 0;
     struct slice known;
@@ -54,7 +54,7 @@ void local_keys_expire(struct local_keys *o) {
         struct database *db = ks->databases[index];
         uint64_t hash = hash_slice(&ks->secret, name_of(known));
         struct entry_at at = database_find(db, name_of(known), hash);
-        if (at.entry && entry_expires(at.entry) && !entry_due(at.entry, ks->now_ms)) continue;
+        if (at.entry && entry_expires(at.entry) && !entry_due(at.entry, now_ms)) continue;
         if (at.entry && entry_expires(at.entry)) key_expire(ks, db, at, hash);
         map_remove(&o->keys, known);
     }

@@ -16,6 +16,6 @@ void local_keys_deinit(struct local_keys *o);
 /* Turns tracking on while this server is a writable replica. */
 void local_keys_watch(struct local_keys *o, bool on);
 /* Call each second. Deletes the keys that have expired. */
-void local_keys_expire(struct local_keys *o);
+void local_keys_expire(struct local_keys *o, int64_t now_ms);
 
 #endif
