@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #define SHARED_PARTS   16          /* a shared connection's commands wait at this fraction of a limit */
+#define SPARE_PARTS    4096        /* so many clients can read slowly without exhausting the machine */
 #define UNPACED_BYTES  (16 * 1024) /* so little output never makes them wait */
 #define KEPT_BYTES_MIN ((size_t)1 << 20)
 
@@ -21,7 +22,9 @@ static size_t within_share_of(size_t bytes, size_t limit) {
 static size_t unread_bytes_max(const struct client *c) {
     const struct keyspace *ks = c->net->keyspace;
     if (!session_uses_headroom(&c->session)) return NET_UNREAD_MAX;
-    if (ks->replies.bytes > replies_headroom(ks) / 2) return SHORT_REPLIES_BYTES;
+    if (ks->replies.bytes > replies_headroom(ks) / 2 &&
+        session_reply_memory(&c->session) > MIN(replies_spare_bytes(ks) / SPARE_PARTS, KEPT_BYTES_MIN))
+        return SHORT_REPLIES_BYTES;
     return ks->disk ? MIN(MAX(cold_values_budget(ks), KEPT_BYTES_MIN), NET_UNREAD_MAX) : NET_UNREAD_MAX;
 }
 
