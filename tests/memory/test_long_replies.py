@@ -144,7 +144,8 @@ def test_the_proxy_sends_nothing_behind_a_refused_reply(sandbox):
     proxy = Deployment(sandbox, {"one": 1}, tolerant=True, machines=[container_of(sandbox, 44)] * 3).start().proxy
     proxy.run("SADD", "set", ITEM)
     assert send(proxy, [ENDLESS, ("SPOP", "set"), DELETE]).file.read().startswith(b"-REPLYOOM the reply does not fit")
-    assert proxy.run("EXISTS", "set")
+    assert wait_until(lambda: [reply for reply in replies(proxy.connect(), [("EXISTS", "set")]) if isinstance(reply, int)],
+                      "the proxy has a new connection") == [1]
 
 
 def test_a_script_reads_a_value_that_is_stored_compactly(server):
