@@ -19,9 +19,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define REACH_MS  1000
-#define ABSENT_MS 5000 /* in all, for which a process that was started does not run */
-#define SILENT_MS 60000
+#define REACH_MS   1000
+#define LOADING_MS 1000 /* a server that has loaded for so long has started */
+#define ABSENT_MS  5000 /* in all, for which a process that was started does not run */
+#define SILENT_MS  60000
 
 /* --- which machine --- */
 
@@ -302,15 +303,26 @@ struct address machine_address(const struct machine *m, const struct layout_proc
     return ADDRESS_OF(&local);
 }
 
+static bool is_loading(struct ctl_link *link) {
+    char flag[8];
+    const struct buf *info = ctl_command(link, "INFO", "persistence", NULL);
+    return info == NULL || strcmp(ctl_info_field(buf_slice(info), "loading", flag, sizeof(flag)), "1") == 0;
+}
+
+/* A server may answer for a moment before it finds its files damaged. */
 static bool await_answer(struct machine *m, const struct start *s, struct ctl_link *link) {
-    int64_t absent_ms = 0;
+    int64_t absent_ms = 0, loading_ms = 0;
     if (s->options.count == 0) return true;
     struct address address = machine_address(m, s->process);
     CTL_WAIT(w, link, SILENT_MS) {
-        if (!m->runner->is_running(m, &s->local))
+        if (!m->runner->is_running(m, &s->local)) {
             absent_ms += w.waited_ms - w.previous_waited_ms;
-        else if (ctl_link_reach(link, address.text, REACH_MS) || link->login_rejected)
+        } else if (ctl_link_reach(link, address.text, REACH_MS)) {
+            if (s->local.kind != PROCESS_SERVER || loading_ms >= LOADING_MS || !is_loading(link)) return true;
+            loading_ms += w.waited_ms - w.previous_waited_ms;
+        } else if (link->login_rejected) {
             return true;
+        }
         if (absent_ms >= ABSENT_MS) break;
     }
     struct buf log = {0};
