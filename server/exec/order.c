@@ -25,8 +25,9 @@
 /* Keys that stand for many. */
 #define ALL_DATA   0 /* a flush writes it, and every other request for data reads it */
 #define ALL_WRITES 1 /* by it, a scan waits for the earlier writes, and delays no later one */
-#define ALL_NAMES  2 /* by it, later writes wait for KEYS and DBSIZE, whose replies are those of one instant \
-                      */
+#define ALL_NAMES                                                                                            \
+    2 /* by it, later writes wait for KEYS and DBSIZE, whose replies are those of one instant                \
+       */
 
 struct place {
     struct key_waiter waiter;
@@ -246,16 +247,14 @@ static void see_input(struct order *o, struct pipeline *p, struct slice input) {
     resp_parser_deinit(&parser);
 }
 
-static struct pipeline *join(struct order *o, const struct exec_request *r, size_t bytes_behind) {
-    struct session *s = r->session;
+static struct pipeline *join(struct order *o, struct session *s, size_t unseen_bytes) {
     struct pipeline *p = mem_alloc(sizeof(*p));
-    *p = (struct pipeline){o, s, .unseen_bytes = bytes_behind, .in_multi = s->flags & SESSION_MULTI};
+    *p = (struct pipeline){o, s, .unseen_bytes = unseen_bytes, .in_multi = s->flags & SESSION_MULTI};
     list_init(&p->places);
     map_put(&o->pipelines, SESSION_KEY(s), p);
     s->flags |= SESSION_QUEUED;
     put_transaction(o->exec->keyspace, &p->for_exec, s);
     p->hides_keys = multi_runs_scripts(s);
-    if (!r->done) see_request(o, p, r->argv, r->argc);
     return p;
 }
 
@@ -276,8 +275,12 @@ void order_input_grew(struct exec *x, struct session *s, struct slice input, siz
     if (s->wait) see_input(x->order, p, input);
 }
 
-void order_input_ended(struct exec *x, struct session *s) {
+void order_input_ended(struct exec *x, struct session *s, struct slice runnable) {
     struct pipeline *p = pipeline_of(x->order, s);
+    if (runnable.len && s->wait == NULL && !exec_session_has_yielded(x, s)) {
+        if (p == NULL) p = join(x->order, s, runnable.len);
+        see_input(x->order, p, runnable);
+    }
     if (p == NULL) return;
     LIST_EACH(struct place, place, &p->places, in_pipeline) stop_later_requests(x->order, place);
 }
@@ -317,7 +320,10 @@ void order_after_request(struct exec *x, const struct exec_request *r) {
     if (!stays || s->wait == NULL) return;
 
     struct slice behind = s->ops && s->ops->input_behind ? s->ops->input_behind(s, r) : SLICE("");
-    if (!(s->flags & SESSION_QUEUED)) p = join(o, r, behind.len);
+    if (!(s->flags & SESSION_QUEUED)) {
+        p = join(o, s, behind.len);
+        if (!r->done) see_request(o, p, r->argv, r->argc);
+    }
     if ((place = place_of_next_request(p))) add_found_keys(o, place);
     must(place || !hook_holds(x, HOOK_ORDER, s)); /* only a place resumes it */
     forget_found_keys(o);

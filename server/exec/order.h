@@ -9,8 +9,10 @@
 
 /* `input` is all that the session has not run yet, and its last `new_bytes` have just arrived. */
 void order_input_grew(struct exec *x, struct session *s, struct slice input, size_t new_bytes);
-/* Its client has closed the connection. Does nothing without the flag. */
-void order_input_ended(struct exec *x, struct session *s);
+/* For any session whose client has closed the connection. `runnable` is its input if that awaits only its
+ * turn, and then joins the queue: the client may already be sending further requests on another connection.
+ */
+void order_input_ended(struct exec *x, struct session *s, struct slice runnable);
 /* Its requests will not run soon, so no other request may wait for them. Does nothing without the flag. */
 void order_leave(struct exec *x, struct session *s);
 

@@ -8,7 +8,6 @@
  * waits for on_closed, because the stream, and a send under way with its chunks, still need it. */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "server/exec/order.h"
 #include "server/keyspace/request/replies.h"
 #include "server/net/net_int.h"
 #include <stdio.h>
@@ -46,7 +45,7 @@ static void on_filled(struct io_stream *stream) {
  * or for a blocked command any more. */
 static void on_eof(struct io_stream *stream, int error) {
     struct client *c = of_stream(stream);
-    order_input_ended(c->net->exec, &c->session);
+    client_input_ended(c);
     if (error) {
         char why[320];
         const char *more = io_stream_tls_error(stream);

@@ -344,6 +344,13 @@ struct slice client_input_behind(struct session *s, const struct exec_request *r
     return input_from(c, !(c->state & CLIENT_HAS_SEG), c->net->ends[r - c->net->requests]);
 }
 
+void client_input_ended(struct client *c) {
+    const struct query *q = c->query;
+    bool is_runnable = list_linked(&c->input) && client_has_input(c) && !(q && q->large);
+    order_input_ended(c->net->exec, &c->session,
+                      is_runnable ? input_from(c, q, q ? q->pos : c->seg_pos) : SLICE(""));
+}
+
 void client_received(struct client *c, struct io_buf buf) {
     struct net *net = c->net;
     must(!net->in_batch);

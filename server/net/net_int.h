@@ -279,6 +279,7 @@ struct client *client_by_id(const struct net *net, int64_t id);
 /* --- input.c --- */
 void client_received(struct client *c, struct io_buf buf);
 struct slice client_input_behind(struct session *s, const struct exec_request *r);
+void client_input_ended(struct client *c);
 void client_filled(struct client *c);
 void client_input_free(struct client *c);
 /* What is to come of a large argument whose length the client has announced, and for which it gets memory

@@ -16,7 +16,6 @@
 #include "common/base/panic.h"
 #include "common/resp/resp_reply.h"
 #include "server/exec/halt.h"
-#include "server/exec/order.h"
 #include "server/keyspace/request/replies.h"
 #include "server/net/net_int.h"
 #include "server/repl/primary/replicas.h"
@@ -490,7 +489,7 @@ static inline void release_output(struct client *c, struct resp_chunk *end) {
 static void flush(struct client *c) {
     if (unlikely(c->session.flags & SESSION_CLOSE_NOW)) return;
     if (unlikely(c->state & CLIENT_EOF)) {
-        order_input_ended(c->net->exec, &c->session);
+        client_input_ended(c);
         if (!client_is_served(c)) c->session.flags |= SESSION_CLOSE_AFTER_REPLY;
         if (!(c->session.flags & SESSION_LEFT_IN_HOLD) && session_is_held(&c->session) &&
             client_is_held_briefly(c)) {

@@ -165,3 +165,15 @@ def test_writes_that_backpressure_holds_run_when_their_client_closes(sandbox):
     writer.socket.shutdown(socket.SHUT_WR)
     assert [writer.read(), writer.read()] == [3, b"OK"]
     admin.run("CONFIG", "SET", "rdb-key-save-delay", 0)
+
+
+def test_the_slow_pipeline_of_a_closed_client_is_not_overtaken(sandbox):
+    """Each sleep ends the pipeline's turn."""
+    server = sandbox.server("--enable-debug-command", "yes")
+    first, second = server.connect(), server.connect()
+    first.socket.sendall(b"INCR begun\r\n" + b"DEBUG SLEEP 0.01\r\n" * 100 + b"SET k old\r\n")
+    first.socket.shutdown(socket.SHUT_WR)
+    wait_until(lambda: second.run("GET", "begun"), "the pipeline runs")
+    assert [second.run("PING") for _ in range(3)] == [b"PONG"] * 3  # meanwhile, the server sees the end
+    second.run("SET", "k", "new")
+    assert first.file.read().count(b"OK") == 101 and second.run("GET", "k") == b"new"
