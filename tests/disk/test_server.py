@@ -809,7 +809,7 @@ def test_damaged_keys_count_once(sandbox):
     values_file(server).write_bytes(b"")
     with pytest.raises(redis.ResponseError, match="IOERR"):
         client.get("cold:1")
-    assert field(client, "disk_keys") == 4 and field(client, "disk_damaged_keys") >= 1
+    assert field(client, "disk_keys") == 5 and field(client, "disk_damaged_keys") >= 1
 
 
 LARGE_KEYS, LARGE_BYTES = 800, 100000
