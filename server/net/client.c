@@ -192,6 +192,12 @@ void client_close_soon(struct client *c, const char *why) {
     c->session.flags |= SESSION_CLOSE_NOW;
 }
 
+bool client_is_held_briefly(const struct client *c) {
+    const struct session *s = &c->session;
+    return !s->marks_errors && (hold_is_brief(c->net->exec, s) || hold_is_backpressure(c->net->exec, s) ||
+                                (s->flags & SESSION_HELD && list_linked(&c->input)));
+}
+
 /* A proxy closes a connection to give up its requests. */
 static bool has_requests_left(const struct client *c) {
     const struct session *s = &c->session;

@@ -258,11 +258,7 @@ static inline bool client_waits(const struct client *c) {
 }
 /* Its request is in a brief hold or in backpressure, or has just been resumed. A proxy, which marks_errors
  * identifies, closes a connection to give up its held request. */
-static inline bool client_is_held_briefly(const struct client *c) {
-    const struct session *s = &c->session;
-    return !s->marks_errors && (hold_is_brief(c->net->exec, s) || hold_is_backpressure(c->net->exec, s) ||
-                                (s->flags & SESSION_HELD && list_linked(&c->input)));
-}
+bool client_is_held_briefly(const struct client *c);
 /* Something that it has sent is still to be answered: requests, or a command that takes long by itself (KEYS,
  * SAVE). */
 static inline bool client_is_served(const struct client *c) {
