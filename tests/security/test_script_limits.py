@@ -27,7 +27,7 @@ def test_replies_to_a_script_count_against_its_memory(sandbox):
     client.rpush("ones", *[1] * 2000)
     calls = ["'%s', '%s', -2^24" % draw for draw in DRAWS]
     calls += ["'mget', unpack(copies('small'))", "'mget', unpack(copies('large'))", "'sort', 'ones', 'get', 'value:*'"]
-    copies = "local function copies(key) local t = {} for i = 1, 2000 do t[i] = key end return t end "
+    copies = "local function copies(key) local t = {} for i = 1, 6000 do t[i] = key end return t end "
     for call in calls:
         with pytest.raises(redis.ResponseError, match=TOO_LARGE):
             client.eval(copies + "return #redis.call(%s)" % call, 0)
