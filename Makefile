@@ -19,11 +19,12 @@ endif
 TARGET := $(shell $(CC) -dumpmachine 2>/dev/null)
 PYTHON ?= python3
 PREFIX ?= /usr/local
+CORES := $(shell nproc)
 OUT := build/$(BUILD)
 GEN := $(OUT)/gen
 # Where deps/pinned puts the versions of tools that the checks expect, if the system has others.
 export PATH := $(CURDIR)/build/pinned/bin:$(PATH)
-export PYTHONPATH := $(CURDIR)/build/pinned/usr/lib/python3/dist-packages$(if $(PYTHONPATH),:$(PYTHONPATH))
+export PYTHONPATH := $(CURDIR)/build/pinned/test/usr/lib/python3/dist-packages$(if $(PYTHONPATH),:$(PYTHONPATH))
 
 .DEFAULT_GOAL := all
 .DELETE_ON_ERROR:
@@ -160,7 +161,7 @@ FUZZ_HELPERS := $(filter-out %_fuzz.c,$(wildcard tests/fuzz/*.c)) tests/unit/sup
 # --- building ------------------------------------------------------------------------------------------------------
 
 .PHONY: all programs
-all: programs $(COMMON_LIB) $(SERVER_LIB) ## build the programs: build/torc-server, or build/<type>/torc-server (BUILD=debug|asan|ubsan)
+all: programs $(COMMON_LIB) $(SERVER_LIB) ## build the programs into build/ (BUILD=debug|asan|ubsan: into build/<type>/)
 programs: $(addprefix $(OUT)/,$(PROGRAMS)) $(if $(filter release,$(BUILD)),$(addprefix build/,$(PROGRAMS)))
 
 # Objects depend on the flags, so that a change of CFLAGS on the command line rebuilds.
@@ -349,9 +350,9 @@ $(PROXY_FUZZERS): $(OUT)/%: $(OUT)/obj/tests/fuzz/%.o $(call obj,$(PROXY_HELPERS
 # --- running -------------------------------------------------------------------------------------------------------
 
 .PHONY: run
-run: ## install what is missing, build the server, and run it in the foreground (PORT=6379 ARGS="redis.conf --appendonly yes")
+run: ## install what is missing, build and run the server (PORT=6379 ARGS=redis.conf)
 	@deps/install build
-	@$(MAKE) --no-print-directory -s -j$(shell nproc) BUILD=$(BUILD) $(if $(filter release,$(BUILD)),build,$(OUT))/torc-server
+	@$(MAKE) --no-print-directory -s -j$(CORES) BUILD=$(BUILD) $(if $(filter release,$(BUILD)),build,$(OUT))/torc-server
 ifeq ($(BUILD),quick)
 	@echo "This is the quick build, which is not optimised. Before you measure Torc or rely on it, run 'make'." \
 		"'make run' then starts the optimised build." >&2
@@ -359,13 +360,13 @@ endif
 	@exec $(OUT)/torc-server $(ARGS) $(if $(PORT),$(if $(filter --port,$(ARGS)),,--port $(PORT)))
 
 .PHONY: cluster
-cluster: ## groups of servers, three sentinels and a proxy, on loopback (SHARDS=3 REPLICAS=1 PORT=6379); SHARDS also resizes one
+cluster: ## start or resize one (SHARDS=3 REPLICAS=1 PORT=6379); make cluster-down ends it
 	@deps/install build cluster
-	@$(MAKE) --no-print-directory -s -j$(shell nproc) BUILD=release programs
+	@$(MAKE) --no-print-directory -s -j$(CORES) BUILD=release programs
 	@utils/cluster up
 
 .PHONY: cluster-down
-cluster-down: ## end what make cluster started
+cluster-down:
 	@utils/cluster down
 
 # --- tests ---------------------------------------------------------------------------------------------------------
@@ -375,73 +376,73 @@ TEST_BUILD := $(if $(filter command line environment,$(origin BUILD)),$(BUILD),d
 SUBMAKE := $(MAKE) --no-print-directory
 
 .PHONY: test
-test: ## checks, lint and one pass over all parts, under ten minutes; ends in "N passed, N failed" (STEPS="unit tcl" for a part)
+test: ## one pass over all parts, the same on every commit (STEPS="unit tcl" for a part)
 	@deps/install build test
 	@utils/test-all $(STEPS)
 
 .PHONY: test-full
-test-full: ## all the tests that make test leaves out: the release build, sanitizers, more seeds; half an hour or more
-	@deps/install build test applications browser docs arm64
+test-full: ## all the other tests: release build, sanitizers, more seeds, hours on two cores
+	@deps/install build test lint fuzz applications browser docs arm64
 	@$(if $(REFERENCE_CC),WERROR=yes) utils/test-all --full $(STEPS)
 
 .PHONY: test-package
-test-package: ## the Debian package and the container files, in a fresh Debian tree; needs root and the package mirror
+test-package: ## the Debian package and the container files, in a fresh Debian tree; needs root
 	@deps/install build test released package test-package
-	@$(SUBMAKE) -s -j2 BUILD=release programs
+	@$(SUBMAKE) -s -j$(CORES) BUILD=release programs
 	@utils/build-released --second
 	@pytest-3 tests/package $(ARGS)
 
 .PHONY: test-fresh
-test-fresh: ## make run and make test in fresh Debian 12 and 13 trees; needs root (DEBIAN=13 STEPS="run check" for a part)
+test-fresh: ## make run and make test in fresh Debian trees; needs root (DEBIAN=13 STEPS=run)
 	@deps/install build test test-fresh
 	@tests/package/fresh $(addprefix --debian ,$(DEBIAN)) $(STEPS)
 
 .PHONY: unit
 unit: ## unit tests (ONLY=word for those whose name contains it)
-	@$(SUBMAKE) -s -j2 BUILD=$(TEST_BUILD) $(if $(ONLY),UNIT_ONLY=$(ONLY)) unit-programs
+	@$(SUBMAKE) -s -j$(CORES) BUILD=$(TEST_BUILD) $(if $(ONLY),UNIT_ONLY=$(ONLY)) unit-programs
 	@utils/run-cmocka --only "$(ONLY)" build/$(TEST_BUILD)/tests/unit
 
 .PHONY: sim-scale
-sim-scale: ## messages, bytes and CPU time of 10, 100 and 1,000 simulated shards; two minutes (SHARDS="10 300")
-	@$(SUBMAKE) -s -j2 BUILD=debug build/debug/tests/sim/failover/scale_test
+sim-scale:
+	@$(SUBMAKE) -s -j$(CORES) BUILD=debug build/debug/tests/sim/failover/scale_test
 	@TORC_SIM_SHARDS="$(or $(SHARDS),10 100 1000)" TORC_TEST_ONLY='costs*' build/debug/tests/sim/failover/scale_test
 
 .PHONY: sim
-sim: ## whole servers and clients in a simulated world (ONLY=word)
-	@$(SUBMAKE) -s -j2 BUILD=$(TEST_BUILD) sim-programs
+sim: ## simulations (ONLY=word); make sim-scale measures many shards (SHARDS="10 300")
+	@$(SUBMAKE) -s -j$(CORES) BUILD=$(TEST_BUILD) sim-programs
 	@utils/run-cmocka --only "$(ONLY)" build/$(TEST_BUILD)/tests/sim
 
 .PHONY: tcl
-tcl: ## behaviour tests against build/<type>/torc-server (ARGS="--single unit/type/string")
-	@$(SUBMAKE) -s -j2 BUILD=$(BUILD) programs
+tcl: ## behaviour tests (ARGS="--single unit/type/string")
+	@$(SUBMAKE) -s -j$(CORES) BUILD=$(BUILD) programs
 	@tests/tcl/run --server $(OUT)/torc-server $(ARGS)
 
 .PHONY: redis-suite
-redis-suite: ## Redis's own Tcl tests, compared with the declared differences (SUITE=<a checkout of Redis 7.2>, ARGS="unit/expire")
+redis-suite: ## Redis's own Tcl tests (SUITE=<a checkout of Redis 7.2> ARGS=unit/expire)
 	@deps/install build test
-	@$(SUBMAKE) -s -j2 BUILD=$(BUILD) programs
+	@$(SUBMAKE) -s -j$(CORES) BUILD=$(BUILD) programs
 	@tests/redis_suite/run --suite "$(SUITE)" --build $(OUT) $(ARGS)
 
 .PHONY: asan ubsan
-asan: ## unit and Tcl tests in a build with AddressSanitizer and UBSan
-ubsan: ## unit and Tcl tests in a build with UBSan alone, which keeps jemalloc
+asan: ## unit and Tcl tests with AddressSanitizer and UBSan; make ubsan for UBSan alone
 asan ubsan:
 	@$(SUBMAKE) unit BUILD=$@
 	@$(SUBMAKE) tcl BUILD=$@
 
 .PHONY: fuzz
-fuzz: ## every fuzzer for FUZZ_SECONDS (default 60) each, with clang's libFuzzer; corpora stay in build/fuzz/corpus
-	@$(SUBMAKE) -s -j2 BUILD=fuzz fuzz-programs
+fuzz: ## run each fuzzer (FUZZ_SECONDS=60 ONLY=word); corpora stay in build/fuzz/corpus
+	@deps/install build fuzz
+	@$(SUBMAKE) -s -j$(CORES) BUILD=fuzz fuzz-programs
 	@utils/run-fuzz --seconds "$(or $(FUZZ_SECONDS),60)" --only "$(ONLY)" build/fuzz
 
 .PHONY: soak
-soak: ## the long runs: many seeds, planted bugs, fuzzers, tests of test tools, the first two releases (hours)
-	@deps/install build test released arm64
+soak: ## the longest runs: many seeds, planted bugs, fuzzers, old releases
+	@deps/install build test fuzz released arm64
 	@utils/test-all --soak $(STEPS)
 
 .PHONY: cov
 cov: ## unit and Tcl tests with coverage: lines reached, by folder and file
-	@$(SUBMAKE) -s -j2 BUILD=cov unit-programs programs
+	@$(SUBMAKE) -s -j$(CORES) BUILD=cov unit-programs programs
 	@find build/cov -name '*.gcda' -delete
 	@utils/run-cmocka build/cov/tests/unit
 	@if [ -x build/cov/torc-server ]; then tests/tcl/run --server build/cov/torc-server; fi
@@ -455,157 +456,35 @@ bench-programs: $(BENCH_PROGRAMS)
 
 # --- measuring -----------------------------------------------------------------------------------------------------
 
-.PHONY: bench
-bench: ## every performance target beside Redis 8.8 and Valkey 9.1, in 15 min; writes tests/bench/results and the manual's figures (with ARGS: tests/bench/run instead)
-	@deps/install build test
-	@-deps/peers redis8 valkey
-	@$(SUBMAKE) -s -j2 BUILD=release programs bench-programs
-	@tests/bench/$(if $(ARGS),run $(ARGS),whole)
-	@$(if $(ARGS),,tests/bench/publish)
+-include tests/bench/bench.mk
 
-.PHONY: bench-commands
-bench-commands: ## every command in each encoding beside both peers, worst rows first (ARGS for tests/bench/all_commands)
-	@deps/install build test
-	@-deps/peers redis8 valkey
-	@$(SUBMAKE) -s -j2 BUILD=release programs build/release/ok_server
-	@tests/bench/all_commands $(ARGS)
-
-.PHONY: bench-floor
-bench-floor: ## CPU above ok_server's as a share of the better peer's, and the cost of hash slots (ARGS for tests/bench/floor)
-	@deps/install build test
-	@-deps/peers redis8 valkey
-	@$(SUBMAKE) -s -j2 BUILD=release programs build/release/ok_server
-	@tests/bench/floor $(ARGS)
-
-.PHONY: bench-limits
-bench-limits: ## what a rate limit costs, beside INCR and the peers' scripts (ARGS for tests/bench/limits)
-	@deps/install build test
-	@-deps/peers redis8 valkey
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/limits $(ARGS)
-
-.PHONY: bench-sites
-bench-sites: ## the latency of regional counters and of writes at home, with sites 200 ms apart; needs root (ARGS for tests/bench/sites)
-	@deps/install build test
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/sites $(ARGS)
-
-.PHONY: bench-search
-bench-search: ## JSON, search and vectors, beside the modules in VALKEY_MODULES and REDIS8_MODULES (ARGS for tests/bench/search)
-	@deps/install build test bench-search
-	@-deps/peers redis8 valkey
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/search $(ARGS)
-
-.PHONY: bench-disk
-bench-disk: ## values on disk, beside Kvrocks and memcached's extstore (ARGS for tests/bench/disk)
-	@deps/install build test bench-disk
-	@deps/peers kvrocks
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/disk $(ARGS)
-
-.PHONY: bench-dashboards
-bench-dashboards: ## long queries and exports in a full cache, through a failover (ARGS for tests/bench/dashboards)
-	@deps/install build test
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/dashboards $(ARGS)
-
-.PHONY: bench-workloads
-bench-workloads: ## a session store, a leaderboard and a cache, beside both peers (ARGS for tests/bench/workloads)
-	@deps/install build test
-	@-deps/peers redis8 valkey
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/workloads $(ARGS)
-
-.PHONY: bench-persistence
-bench-persistence: ## what durability costs, beside Redis and the disk's own rate (ARGS for tests/bench/persistence)
-	@deps/install build test
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/persistence $(ARGS)
-
-.PHONY: bench-replication
-bench-replication: ## what replicas and promises cost, beside Redis (ARGS for tests/bench/replication)
-	@deps/install build test
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/replication $(ARGS)
-
-.PHONY: bench-site-links
-bench-site-links: ## the bytes of session writes between sites (ARGS for tests/bench/site_links.py)
-	@deps/install build test
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/site_links.py $(ARGS)
-
-.PHONY: bench-repair
-bench-repair: ## the bytes of a repair and of a catch-up against a full sync's, with five million keys (ARGS for tests/bench/repair)
-	@deps/install build test
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/repair $(ARGS)
-
-.PHONY: bench-failover
-bench-failover: ## how long a group is without a primary that dies (ARGS for tests/bench/failover)
-	@deps/install build test
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/failover $(ARGS)
-
-.PHONY: bench-migration
-bench-migration: ## moving a third of five million keys, beside Valkey 9.1 and Redis 8.8 (ARGS for tests/bench/migration)
-	@deps/install build test
-	@-deps/peers redis8 valkey
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/migration $(ARGS)
-
-.PHONY: bench-watching
-bench-watching: ## what sentinels spend on a thousand groups (ARGS for tests/bench/watching)
-	@deps/install build test
-	@$(SUBMAKE) -s -j2 BUILD=release programs build/release/crowd
-	@tests/bench/watching $(ARGS)
-
-.PHONY: bench-encrypted
-bench-encrypted: ## what TLS costs, beside Redis with the same certificates (ARGS for tests/bench/encrypted)
-	@deps/install build test
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/encrypted $(ARGS)
-
-.PHONY: bench-proxy
-bench-proxy: ## what the proxy costs, beside nutcracker and with transactions (BASELINE=a build to compare with; ARGS for tests/bench/proxy alone)
-	@deps/install build test
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/proxy $(ARGS)
-	@$(if $(ARGS),,tests/bench/transactions $(if $(BASELINE),--baseline $(BASELINE)))
-
-.PHONY: bench-applications
-bench-applications: ## four job queues and a session store, beside Redis 8.8 (ARGS for tests/bench/applications)
-	@deps/install build test applications
-	@deps/peers redis8
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/applications $(ARGS)
-	@$(if $(ARGS),,tests/bench/publish)
-
-.PHONY: bench-queues
-bench-queues: ## what job queues cost through the proxy, beside the same work with a hash tag (ARGS for tests/bench/queues)
-	@deps/install build test
-	@-deps/peers redis8
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@tests/bench/queues $(ARGS)
+.PHONY: help-bench
+help-bench: ## list the benchmarks; make bench runs the main ones
+	@$(call list_targets,18) tests/bench/bench.mk
+	@echo 'ARGS="..." passes options to the script; see tests/bench/README.md.'
 
 # --- care ----------------------------------------------------------------------------------------------------------
 
 .PHONY: check
-check: ## format, floors, dependencies, generated files, docs, file sizes; under 40 s
+check: ## format, layers, dependencies, generated files, docs and file sizes
+	@deps/install build test lint
 	@utils/check
 
 .PHONY: format
 format: ## lay out all C files by .clang-format
-	@utils/c-files | xargs -P2 -n8 clang-format -i
+	@deps/install lint
+	@utils/c-files | xargs -P$(CORES) -n8 clang-format -i
 
 TIDY_CFLAGS := $(CSTD) $(INCLUDE) $(LLHTTP_CFLAGS) -D_GNU_SOURCE -DTORC_DEBUG
 
 .PHONY: lint
-lint: $(GENERATED) ## clang-tidy over all C files
-	@utils/c-files '*.c' | xargs -P2 -n1 -I{} clang-tidy --quiet {} -- $(TIDY_CFLAGS)
+lint: $(GENERATED)
+	@deps/install build test lint
+	@utils/c-files '*.c' | xargs -P$(CORES) -n1 -I{} clang-tidy --quiet {} -- $(TIDY_CFLAGS)
 
 .PHONY: lint-added
-lint-added: $(GENERATED) ## clang-tidy, pylint and mypy over the files that are new since 0.1.0 (FILES="a.c b.py" for others)
+lint-added: $(GENERATED) ## lint the files added since 0.1.0 (FILES="a.c b.py"); make lint for all C files
+	@deps/install build test lint
 	@utils/lint $(if $(filter no,$(WERROR)),--warn-only) --cflags '$(TIDY_CFLAGS)' $(FILES)
 
 .PHONY: clean
@@ -613,8 +492,8 @@ clean: ## throw build/ away
 	@rm -rf build
 
 .PHONY: install
-install: ## programs, manual pages and systemd units to PREFIX (/usr/local), below DESTDIR; REDIS_NAMES=no omits links named as Redis's tools
-	@$(SUBMAKE) -s -j2 BUILD=$(BUILD) programs
+install: ## install to PREFIX=/usr/local below DESTDIR (REDIS_NAMES=no omits Redis's names)
+	@$(SUBMAKE) -s -j$(CORES) BUILD=$(BUILD) programs
 	@$(PYTHON) packaging/install $(OUT) "$(PREFIX)" "$(DESTDIR)"
 ifneq ($(REDIS_NAMES),no)
 	@for name in redis-check-rdb redis-check-aof; do ln -sfn torc-check $(DESTDIR)$(PREFIX)/bin/$$name; done
@@ -622,19 +501,20 @@ ifneq ($(REDIS_NAMES),no)
 endif
 
 .PHONY: docs
-docs: ## install what is missing, and build the manual as a website with search: build/docs/index.html
+docs: ## build the manual as a website: build/docs/index.html
 	@deps/install build docs
-	@$(SUBMAKE) -s -j2 BUILD=$(BUILD) $(OUT)/torc-server
+	@$(SUBMAKE) -s -j$(CORES) BUILD=$(BUILD) $(OUT)/torc-server
 	@utils/website/build --build $(OUT) build/docs
 
 .PHONY: deb
-deb: ## install what is missing, and build the Debian package build/torc_<version>_<architecture>.deb
+deb: ## build the Debian package: build/torc_<version>_<architecture>.deb
 	@deps/install build docs package
 	@TORC_COMMIT=$(TORC_COMMIT) packaging/make-deb
 
+list_targets = awk -F ':.*\#\# ' '/^[a-z-]+:.*\#\# / { printf "make %-$(1)s  %s\n", $$1, $$2 }'
+
 .PHONY: help
-help: ## this list
-	@awk -F ':.*## ' '/^[a-z -]+:.*## / { n = split($$1, names, " "); \
-		for (i = 1; i <= n; i++) printf "  make %-18s %s\n", names[i], $$2 }' Makefile
+help:
+	@$(call list_targets,12) Makefile
 
 -include $(shell test -d $(OUT)/obj && find $(OUT)/obj -name '*.d')

@@ -114,5 +114,5 @@ def in_file(path: str, text: str) -> Iterator[str]:
         yield from in_tcl(text)
     elif path.endswith(".sh") or interpreter in ("sh", "bash"):
         yield from in_shell(text)
-    elif path == "Makefile":
+    elif path == "Makefile" or path.endswith(".mk"):
         yield from in_makefile(text)

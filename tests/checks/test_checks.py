@@ -89,3 +89,10 @@ def test_findings_of_newer_linters_are_only_shown(tree, pylint, mypy, status):
         environment = imitate(tree, name, f'[ "$1" != --version ] || exec echo {name} {version}\necho utils/repo.py:1: by {name}; exit 1')
     done = attempt(tree / "utils/lint", "utils/repo.py", cwd=tree, env=environment)
     assert done.returncode == status and "by pylint" in done.stdout and "by mypy" in done.stdout, done.stdout
+
+
+@pytest.mark.parametrize("target", ["help", "help-bench"])
+def test_the_help_fits_on_one_screen(target):
+    done = attempt("make", "-s", target, cwd=ROOT)
+    lines = done.stdout.splitlines()
+    assert done.returncode == 0 and 10 < len(lines) <= 24 and max(map(len, lines)) <= 100, done.stdout
