@@ -63,10 +63,16 @@ static bool find_line(const struct debugger *d, int number, struct slice *line) 
     return false;
 }
 
+/* The index of a line's breakpoint, or else the first free index. */
+static int breakpoint_index(const struct debugger *d, int line) {
+    int i = 0;
+    while (i < d->breakpoint_count && d->breakpoints[i] != line)
+        i++;
+    return i;
+}
+
 static bool is_breakpoint(const struct debugger *d, int line) {
-    for (int i = 0; i < d->breakpoint_count; i++)
-        if (d->breakpoints[i] == line) return true;
-    return false;
+    return breakpoint_index(d, line) < d->breakpoint_count;
 }
 
 static void output_line(struct debugger *d, int number) {
@@ -179,55 +185,57 @@ static void print(struct debugger *d, const struct slice *argv, int argc) {
     buf_deinit(&name);
 }
 
-static void change_breakpoints(struct debugger *d, const struct slice *argv, int argc) {
-    if (argc == 1) {
-        if (d->breakpoint_count == 0)
-            output(d, "No breakpoints set. Use 'b <line>' to add one.");
-        else
-            output(d, "%d breakpoints set:", d->breakpoint_count);
-        for (int i = 0; i < d->breakpoint_count; i++)
-            output_line(d, d->breakpoints[i]);
+static void list_breakpoints(struct debugger *d) {
+    if (d->breakpoint_count)
+        output(d, "%d breakpoints set:", d->breakpoint_count);
+    else
+        output(d, "No breakpoints set. Use 'b <line>' to add one.");
+    for (int i = 0; i < d->breakpoint_count; i++)
+        output_line(d, d->breakpoints[i]);
+}
+
+/* Line 0 stands for all lines. Returns the reply. */
+static const char *clear_breakpoint(struct debugger *d, int line) {
+    int index = breakpoint_index(d, line);
+    if (line && index == d->breakpoint_count) return "No breakpoint in the specified line.";
+    d->breakpoint_count = line ? d->breakpoint_count - 1 : 0;
+    if (line) d->breakpoints[index] = d->breakpoints[d->breakpoint_count];
+    return line ? "Breakpoint removed." : "All breakpoints removed.";
+}
+
+/* Shows the line, or returns the reason for a refusal. */
+static const char *set_breakpoint(struct debugger *d, int line) {
+    if (d->breakpoint_count == BREAKPOINTS_MAX) return "Too many breakpoints set.";
+    if (!find_line(d, line, &(struct slice){0})) return "Wrong line number.";
+    if (!is_breakpoint(d, line)) d->breakpoints[d->breakpoint_count++] = line;
+    output_around(d, line, 1);
+    return NULL;
+}
+
+static void edit_breakpoint(struct debugger *d, struct slice word) {
+    int64_t n;
+    if (!num_parse_int64(word.ptr, word.len, &n) || n < -INT32_MAX || n > INT32_MAX) {
+        output(d, "Invalid argument:'%.*s'", slice_shown(word), word.ptr);
         return;
     }
-    for (int i = 1; i < argc; i++) {
-        int64_t line;
-        struct slice text;
-        if (!num_parse_int64(argv[i].ptr, argv[i].len, &line) || line < -INT32_MAX || line > INT32_MAX) {
-            output(d, "Invalid argument:'%.*s'", slice_shown(argv[i]), argv[i].ptr);
-        } else if (line == 0) {
-            d->breakpoint_count = 0;
-            output(d, "All breakpoints removed.");
-        } else if (line > 0) {
-            if (d->breakpoint_count == BREAKPOINTS_MAX) {
-                output(d, "Too many breakpoints set.");
-            } else if (!find_line(d, (int)line, &text)) {
-                output(d, "Wrong line number.");
-            } else {
-                if (!is_breakpoint(d, (int)line)) d->breakpoints[d->breakpoint_count++] = (int)line;
-                output_around(d, (int)line, 1);
-            }
-        } else {
-            bool there = false;
-            for (int b = 0; b < d->breakpoint_count; b++) {
-                if (d->breakpoints[b] != -line) continue;
-                d->breakpoints[b] = d->breakpoints[--d->breakpoint_count];
-                there = true;
-                break;
-            }
-            output(d, there ? "Breakpoint removed." : "No breakpoint in the specified line.");
-        }
-    }
+    const char *reply = n > 0 ? set_breakpoint(d, (int)n) : clear_breakpoint(d, (int)-n);
+    if (reply) output(d, "%s", reply);
+}
+
+/* The line of the script at which a frame is, or 0 if the frame runs other code. */
+static int script_line(lua_State *L, lua_Debug *frame) {
+    lua_getinfo(L, "Sl", frame);
+    return strstr(frame->short_src, "user_script") ? frame->currentline : 0;
 }
 
 static void trace(struct debugger *d) {
     lua_Debug frame;
-    for (int level = 0; lua_getstack(d->L, level, &frame); level++) {
-        lua_getinfo(d->L, "Snl", &frame);
-        if (strstr(frame.short_src, "user_script") == NULL) continue;
-        output(d, "%s %s:", level ? "From" : "In", frame.name ? frame.name : "top level");
-        if (frame.currentline != -1) output_line(d, frame.currentline);
+    for (int depth = 0; lua_getstack(d->L, depth, &frame); depth++) {
+        int line = script_line(d->L, &frame);
+        if (line == 0 || !lua_getinfo(d->L, "n", &frame)) continue;
+        output(d, depth ? "From %s:" : "In %s:", frame.name ? frame.name : "top level");
+        output_line(d, line);
     }
-    if (d->line_count == 0) output(d, "<error> Can't retrieve Lua stack.");
 }
 
 /* --- Lua code and Redis commands from the client ---
@@ -441,7 +449,9 @@ static bool run_debugger_command(struct debugger *d, const struct slice *argv, i
     } else if (is(word, "print")) {
         print(d, argv, argc);
     } else if (is(word, "break")) {
-        change_breakpoints(d, argv, argc);
+        if (argc == 1) list_breakpoints(d);
+        for (int i = 1; i < argc; i++)
+            edit_breakpoint(d, argv[i]);
     } else if (is(word, "trace")) {
         trace(d);
     } else if (is(word, "eval") && argc > 1) {
@@ -484,8 +494,7 @@ static void interact(struct debugger *d) {
 
 static void on_line(lua_State *L, lua_Debug *where) {
     struct debugger *d = runner_of(L)->watch->owner;
-    lua_getinfo(L, "Sl", where);
-    if (strstr(where->short_src, "user_script") == NULL) return;
+    if (script_line(L, where) == 0) return;
     d->L = L;
     d->line = where->currentline;
     bool breaks = is_breakpoint(d, d->line);
