@@ -89,23 +89,25 @@ static int base_pairs(lua_State *L) {
 
 /* --- pcall --- */
 
-/* Errors of commands are tables, but pcall returns their text, as in Redis. */
-static int base_pcall(lua_State *L) {
-    luaL_checkany(L, 1);
-    vm_check_stack(L);
-    lua_pushboolean(L, 1);
-    lua_insert(L, 1);
-    if (lua_pcall(L, lua_gettop(L) - 2, LUA_MULTRET, 0) == 0) return lua_gettop(L);
-    if (lua_istable(L, -1)) {
-        lua_getfield(L, -1, "err");
-        if (lua_isstring(L, -1))
-            lua_replace(L, -2);
-        else
-            lua_pop(L, 1);
-    }
+/* Returns false and the value on top of the stack to the script. */
+static int return_failure(lua_State *L) {
     lua_pushboolean(L, 0);
     lua_insert(L, -2);
     return 2;
+}
+
+/* Scripts expect the error of redis.call as a string, so {err = text} is caught as its text. */
+static int base_pcall(lua_State *L) {
+    luaL_checkany(L, 1);
+    vm_check_stack(L);
+    if (lua_pcall(L, lua_gettop(L) - 1, LUA_MULTRET, 0) != 0) {
+        if (lua_istable(L, 1)) lua_getfield(L, 1, "err");
+        lua_settop(L, lua_isstring(L, 2) ? 2 : 1);
+        return return_failure(L);
+    }
+    lua_pushboolean(L, 1); /* LuaJIT grows the stack if the results have filled it */
+    lua_insert(L, 1);
+    return lua_gettop(L);
 }
 
 /* The handler runs after the stack is unwound, which a script without the debug library cannot tell. LuaJIT
@@ -126,9 +128,7 @@ static int base_xpcall(lua_State *L) {
         handled = lua_pcall(L, 1, 1, 0) == 0;
     }
     if (!handled) lua_pushliteral(L, "error in error handling");
-    lua_pushboolean(L, 0);
-    lua_insert(L, -2);
-    return 2;
+    return return_failure(L);
 }
 
 /* --- loading --- */

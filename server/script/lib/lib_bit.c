@@ -2,6 +2,7 @@
  * library is used as it is. */
 #include "server/script/lib/libraries.h"
 #include "server/script/lua/vm.h"
+#include <endian.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,15 +15,18 @@ static int32_t bits_of(lua_State *L, int arg) {
     return (int32_t)(uint32_t)bits;
 }
 
+/* Makes all eight digits at once, one in each byte of a word. The length selects the last ones. */
 static int bit_tohex(lua_State *L) {
-    uint32_t bits = (uint32_t)bits_of(L, 1);
-    int32_t digits = lua_isnone(L, 2) ? 8 : bits_of(L, 2);
-    const char *letters = digits < 0 ? "0123456789ABCDEF" : "0123456789abcdef";
-    char text[8];
-    int count = digits <= -8 || digits >= 8 ? 8 : abs(digits);
-    for (int i = count; i-- > 0; bits >>= 4)
-        text[i] = letters[bits & 15];
-    lua_pushlstring(L, text, (size_t)count);
+    const uint64_t ones = 0x0101010101010101;
+    uint64_t word = (uint32_t)bits_of(L, 1);
+    long long length = lua_gettop(L) > 1 ? bits_of(L, 2) : 8;
+    word = (word | word << 16) & 0x0000ffff0000ffff;
+    word = (word | word << 8) & 0x00ff00ff00ff00ff;
+    word = (word | word << 4) & 15 * ones;
+    uint64_t letters = (word + 6 * ones) >> 4 & ones; /* 1 in each byte above 9 */
+    word = htobe64(word + '0' * ones + letters * ((length < 0 ? 'A' : 'a') - '0' - 10));
+    size_t shown = llabs(length) < 8 ? (size_t)llabs(length) : 8;
+    lua_pushlstring(L, (const char *)&word + 8 - shown, shown);
     return 1;
 }
 

@@ -14,23 +14,18 @@ static int32_t next_random(uint16_t state[3]) {
     return (int32_t)(x >> 17);
 }
 
+/* As on Redis, a call with wrong arguments also uses up a number of the sequence. */
 static int math_random(lua_State *L) {
-    double r = (double)(next_random(vm_of(L)->random) % INT32_MAX) / (double)INT32_MAX;
-    int low = 1, high;
-    switch (lua_gettop(L)) {
-    case 0: lua_pushnumber(L, r); return 1;
-    case 1:
-        high = luaL_checkint(L, 1);
-        luaL_argcheck(L, low <= high, 1, "interval is empty");
-        break;
-    case 2:
-        low = luaL_checkint(L, 1);
-        high = luaL_checkint(L, 2);
-        luaL_argcheck(L, low <= high, 2, "interval is empty");
-        break;
-    default: return luaL_error(L, "wrong number of arguments");
+    int32_t drawn = next_random(vm_of(L)->random);
+    double fraction = drawn < INT32_MAX ? drawn / (double)INT32_MAX : 0, low = 1, high = 1;
+    int argc = lua_gettop(L);
+    if (argc > 2) return luaL_error(L, "wrong number of arguments");
+    for (int arg = 1; arg <= argc; arg++) {
+        low = high;
+        high = luaL_checkint(L, arg);
     }
-    lua_pushnumber(L, floor(r * ((double)high - low + 1)) + low);
+    luaL_argcheck(L, low <= high, argc, "interval is empty");
+    lua_pushnumber(L, argc ? low + floor(fraction * (high - low + 1)) : fraction);
     return 1;
 }
 

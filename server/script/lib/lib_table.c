@@ -8,39 +8,37 @@
 #define SORT_BYTES_AT_ONCE ((size_t)1 << 26) /* total length of strings that are sorted so */
 #define TICK_MASK          0xfff             /* elements that are moved between two checks for an interrupt */
 
-/* To these functions a read-only view is an empty table, so only insert could change it. */
-static int table_insert(lua_State *L) {
-    luaL_checktype(L, 1, LUA_TTABLE);
-    frozen_check(L, 1);
-    int end = (int)lua_objlen(L, 1) + 1, at = end;
-    switch (lua_gettop(L)) {
-    case 2: break;
-    case 3:
-        at = luaL_checkint(L, 2);
-        if (at > end) end = at;
-        for (int i = end; i > at; i--) {
-            if (unlikely((i & TICK_MASK) == 0)) vm_tick(L); /* `at` may be far below 1 */
-            lua_rawgeti(L, 1, i - 1);
-            lua_rawseti(L, 1, i);
-        }
-        break;
-    default: return luaL_error(L, "wrong number of arguments to 'insert'");
+/* Moves a gap in the list from index `gap` to index `goal`, and pops a value into it. */
+static inline void fill_gap(lua_State *L, int gap, int goal) {
+    for (int direction = gap < goal ? 1 : -1; gap != goal; gap += direction) {
+        if ((gap & TICK_MASK) == 0) vm_tick(L);
+        lua_rawgeti(L, 1, gap + direction);
+        lua_rawseti(L, 1, gap);
     }
-    lua_rawseti(L, 1, at);
+    lua_rawseti(L, 1, goal);
+}
+
+static inline int list_length(lua_State *L) {
+    luaL_checktype(L, 1, LUA_TTABLE);
+    return (int)lua_objlen(L, 1);
+}
+
+static int table_insert(lua_State *L) {
+    int after = (int)(list_length(L) + 1LL), argc = lua_gettop(L);
+    frozen_check(L, 1);
+    if (argc < 2 || argc > 3) return luaL_error(L, "wrong number of arguments to 'insert'");
+    int goal = argc == 3 ? luaL_checkint(L, 2) : after;
+    fill_gap(L, goal < after ? after : goal, goal);
     return 0;
 }
 
+/* A read-only view is empty, so it needs no check. */
 static int table_remove(lua_State *L) {
-    luaL_checktype(L, 1, LUA_TTABLE);
-    int end = (int)lua_objlen(L, 1), at = luaL_optint(L, 2, end);
-    if (at < 1 || at > end) return 0;
-    lua_rawgeti(L, 1, at);
-    for (; at < end; at++) {
-        lua_rawgeti(L, 1, at + 1);
-        lua_rawseti(L, 1, at);
-    }
+    int last = list_length(L), gap = luaL_optint(L, 2, last);
+    if (gap < 1 || gap > last) return 0;
+    lua_rawgeti(L, 1, gap);
     lua_pushnil(L);
-    lua_rawseti(L, 1, end);
+    fill_gap(L, gap, last);
     return 1;
 }
 
