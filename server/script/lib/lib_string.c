@@ -6,46 +6,49 @@
 #include "server/script/lib/pattern.h"
 #include "server/script/lua/text.h"
 #include "server/script/lua/vm.h"
-#include <ctype.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
-#define COPY_AT_ONCE ((size_t)1 << 20)
+#define COPY_AT_ONCE   ((size_t)1 << 20)
+#define SEARCH_AT_ONCE ((size_t)1 << 20)
+#define CACHED_MAX     256 /* compiled patterns of one function */
+
+static inline struct slice slice_argument(lua_State *L, int arg) {
+    size_t len;
+    const char *ptr = luaL_checklstring(L, arg, &len);
+    return (struct slice){ptr, len};
+}
 
 /* --- sub, byte --- */
 
-/* Makes a position count from the start of the string, if it is negative and so counts from its end. */
-static ptrdiff_t absolute(ptrdiff_t position, size_t len) {
-    if (position < 0) position += (ptrdiff_t)len + 1;
-    return position < 0 ? 0 : position;
-}
-
-/* The characters from `first` to `last` that exist. */
-static struct slice part_of(const char *s, size_t len, ptrdiff_t first, ptrdiff_t last) {
-    if (first < 1) first = 1;
-    if (last > (ptrdiff_t)len) last = (ptrdiff_t)len;
-    return first > last ? (struct slice){s, 0} : (struct slice){s + first - 1, (size_t)(last - first + 1)};
+/* The bytes from `first` to `last` that exist. Position 1 is the first byte, and -1 the last. */
+static inline struct slice between(struct slice s, lua_Integer first, lua_Integer last) {
+    lua_Integer len = (lua_Integer)s.len;
+    lua_Integer skipped = first > len                  ? len
+                          : first > 0                  ? first - 1
+                          : first == 0 || first < -len ? 0
+                                                       : len + first;
+    lua_Integer end = last < 0 ? len + 1 + last : last < len ? last : len;
+    return (struct slice){s.ptr + skipped, end > skipped ? (size_t)(end - skipped) : 0};
 }
 
 static int string_sub(lua_State *L) {
-    size_t len;
-    const char *s = luaL_checklstring(L, 1, &len);
-    ptrdiff_t first = absolute(luaL_checkinteger(L, 2), len);
-    struct slice part = part_of(s, len, first, absolute(luaL_optinteger(L, 3, -1), len));
-    lua_pushlstring(L, part.ptr, part.len);
+    struct slice s = slice_argument(L, 1);
+    lua_Integer first = luaL_checkinteger(L, 2);
+    s = between(s, first, luaL_optinteger(L, 3, -1));
+    lua_pushlstring(L, s.ptr, s.len);
     return 1;
 }
 
 static int string_byte(lua_State *L) {
-    size_t len;
-    const char *s = luaL_checklstring(L, 1, &len);
-    ptrdiff_t first = absolute(luaL_optinteger(L, 2, 1), len);
-    struct slice part = part_of(s, len, first, absolute(luaL_optinteger(L, 3, first), len));
-    if (part.len > LUA_MINSTACK) luaL_checkstack(L, (int)part.len, "string slice too long");
-    for (size_t i = 0; i < part.len; i++)
-        lua_pushinteger(L, (unsigned char)part.ptr[i]);
-    return (int)part.len;
+    struct slice s = slice_argument(L, 1);
+    lua_Integer first = luaL_optinteger(L, 2, 1);
+    s = between(s, first, luaL_optinteger(L, 3, first));
+    if (s.len > 1) luaL_checkstack(L, (int)s.len, "string slice too long");
+    for (size_t i = 0; i < s.len; i++)
+        lua_pushinteger(L, (unsigned char)s.ptr[i]);
+    return (int)s.len;
 }
 
 /* --- rep --- */
@@ -78,173 +81,183 @@ static int string_rep(lua_State *L) {
     return 1;
 }
 
+/* --- compiled patterns ---
+ *
+ * Each function that takes a pattern has a cache in its upvalues: a table from source to program, and the
+ * number of insertions into it. The values are weak, so unused programs are garbage. The table itself would
+ * not shrink, so it is replaced when full. */
+
+static void push_empty_cache(lua_State *L, int capacity) {
+    lua_createtable(L, 0, capacity);
+    lua_createtable(L, 0, 1);
+    lua_pushliteral(L, "v");
+    lua_setfield(L, -2, "__mode");
+    lua_setmetatable(L, -2);
+}
+
+/* Pushes the program for argument 2, which must be a string by now. */
+static const struct pattern *push_pattern(lua_State *L, bool may_anchor) {
+    lua_pushvalue(L, 2);
+    lua_rawget(L, lua_upvalueindex(1));
+    const struct pattern *pattern = lua_touserdata(L, -1);
+    if (likely(pattern != NULL)) return pattern;
+    lua_pop(L, 1);
+    lua_Integer insertions = lua_tointeger(L, lua_upvalueindex(2)) + 1;
+    if (insertions % CACHED_MAX == 0) {
+        push_empty_cache(L, CACHED_MAX);
+        lua_replace(L, lua_upvalueindex(1));
+    }
+    lua_pushinteger(L, insertions);
+    lua_replace(L, lua_upvalueindex(2));
+    pattern = pattern_compile(L, lua_tostring(L, 2), may_anchor);
+    lua_pushvalue(L, 2);
+    lua_pushvalue(L, -2);
+    lua_rawset(L, lua_upvalueindex(1));
+    return pattern;
+}
+
+/* Reads the subject, and with `has_start` the position in argument 3. Returns the pattern's source. */
+static inline struct slice scan_arguments(lua_State *L, struct pattern_scan *scan, bool has_start) {
+    struct slice s = scan->subject = slice_argument(L, 1), source = slice_argument(L, 2);
+    scan->offset = has_start ? (size_t)(between(s, luaL_optinteger(L, 3, 1), -1).ptr - s.ptr) : 0;
+    return source;
+}
+
+/* Pushes the captures, or else the whole match. Returns the number of values. */
+static inline int push_groups(lua_State *L, const struct pattern_scan *scan) {
+    if (scan->groups > LUA_MINSTACK / 2) luaL_checkstack(L, scan->groups, "too many captures");
+    int count = 0;
+    do
+        pattern_push_group(L, scan, count);
+    while (++count < scan->groups);
+    return count;
+}
+
 /* --- find, match, gmatch --- */
 
-static struct pattern pattern_of(lua_State *L, int text, int pattern) {
-    size_t text_len;
-    struct pattern p;
-    p.L = L;
-    p.text = luaL_checklstring(L, text, &text_len);
-    p.begin = luaL_checkstring(L, pattern);
-    p.text_end = p.text + text_len;
-    p.end = p.begin + strlen(p.begin); /* as in Lua 5.1, a pattern ends at a NUL; %z matches one */
-    p.steps = 0;
-    return p;
-}
-
-/* The start offset given by argument `arg`; negative values count from the end. */
-static size_t begin_at(lua_State *L, int arg, size_t len) {
-    ptrdiff_t at = luaL_optinteger(L, arg, 1);
-    if (at < 0) at += (ptrdiff_t)len + 1;
-    if (at < 1) return 0;
-    return (size_t)(at - 1) > len ? len : (size_t)(at - 1);
-}
-
-static bool is_plain(const struct pattern *p) {
-    for (const char *at = p->begin; at < p->end; at++)
-        if (strchr("^$*+?.([%-", *at)) return false;
-    return true;
-}
-
-static int find_plain(lua_State *L, const struct pattern *p, const char *from) {
-    size_t len = lua_objlen(L, 2); /* plain text may contain NUL */
-    const char *found = len ? memmem(from, (size_t)(p->text_end - from), p->begin, len) : from;
-    if (found == NULL) {
-        lua_pushnil(L);
-        return 1;
+/* As pattern_next, for literal bytes. Searches overlapping windows, between which it can be interrupted. */
+static bool next_literal(lua_State *L, struct pattern_scan *scan, struct slice wanted) {
+    size_t stride = SEARCH_AT_ONCE + wanted.len, window = stride + wanted.len;
+    scan->groups = 0;
+    scan->found.len = wanted.len;
+    for (size_t i = scan->offset;; i += stride, vm_tick(L)) {
+        size_t left = scan->subject.len - i;
+        scan->found.ptr =
+            memmem(scan->subject.ptr + i, left < window ? left : window, wanted.ptr, wanted.len);
+        if (scan->found.ptr || left <= window) return scan->found.ptr != NULL;
     }
-    lua_pushinteger(L, found - p->text + 1);
-    lua_pushinteger(L, found - p->text + (ptrdiff_t)len);
-    return 2;
 }
 
-static int search(lua_State *L, bool find) {
-    struct pattern p = pattern_of(L, 1, 2);
-    const char *from = p.text + begin_at(L, 3, (size_t)(p.text_end - p.text));
-    if (find && (lua_toboolean(L, 4) || is_plain(&p))) return find_plain(L, &p, from);
-    bool anchored = p.begin < p.end && *p.begin == '^';
-    if (anchored) p.begin++;
-    do {
-        const char *end = pattern_match(&p, from);
-        if (end == NULL) continue;
-        if (!find) return pattern_push_captures(&p, from, end);
-        lua_pushinteger(L, from - p.text + 1);
-        lua_pushinteger(L, end - p.text);
-        return pattern_push_captures(&p, NULL, NULL) + 2;
-    } while (from++ < p.text_end && !anchored);
+static int no_match(lua_State *L) {
     lua_pushnil(L);
     return 1;
 }
 
 static int string_find(lua_State *L) {
-    return search(L, true);
-}
-static int string_match(lua_State *L) {
-    return search(L, false);
+    struct pattern_scan scan;
+    struct slice source = scan_arguments(L, &scan, true);
+    /* Not only a shortcut: without these characters, find takes ) and NUL literally. */
+    bool literal = lua_toboolean(L, 4) || source.ptr[strcspn(source.ptr, "$%(*+-.?[^")] == 0;
+    scan.pattern = literal ? NULL : push_pattern(L, true);
+    if (!(literal ? next_literal(L, &scan, source) : pattern_next(L, &scan))) return no_match(L);
+    lua_Integer before = scan.found.ptr - scan.subject.ptr;
+    lua_pushinteger(L, before + 1);
+    lua_pushinteger(L, before + (lua_Integer)scan.found.len);
+    return 2 + (scan.groups ? push_groups(L, &scan) : 0);
 }
 
-/* Upvalues: the text, the pattern, and where the next search begins. */
-static int gmatch_next(lua_State *L) {
-    struct pattern p = pattern_of(L, lua_upvalueindex(1), lua_upvalueindex(2));
-    for (const char *from = p.text + lua_tointeger(L, lua_upvalueindex(3)); from <= p.text_end; from++) {
-        const char *end = pattern_match(&p, from);
-        if (end == NULL) continue;
-        lua_pushinteger(L, end - p.text + (end == from)); /* skip a character after an empty match */
-        lua_replace(L, lua_upvalueindex(3));
-        return pattern_push_captures(&p, from, end);
-    }
-    return 0;
+static int string_match(lua_State *L) {
+    struct pattern_scan scan;
+    scan_arguments(L, &scan, true);
+    scan.pattern = push_pattern(L, true);
+    return pattern_next(L, &scan) ? push_groups(L, &scan) : no_match(L);
+}
+
+#define SCAN_INPUT_BYTES offsetof(struct pattern_scan, found)
+
+/* Upvalues: the program and the subject, to keep them alive, and the input fields of their scan. */
+static int resume_scan(lua_State *L) {
+    struct pattern_scan scan;
+    void *saved = lua_touserdata(L, lua_upvalueindex(3));
+    memcpy(&scan, saved, SCAN_INPUT_BYTES);
+    if (!pattern_next(L, &scan)) return 0;
+    memcpy(saved, &scan, SCAN_INPUT_BYTES);
+    return push_groups(L, &scan);
 }
 
 static int string_gmatch(lua_State *L) {
-    luaL_checkstring(L, 1);
-    luaL_checkstring(L, 2);
-    lua_settop(L, 2);
-    lua_pushinteger(L, 0);
-    lua_pushcclosure(L, gmatch_next, 3);
+    struct pattern_scan scan;
+    scan_arguments(L, &scan, false);
+    scan.pattern = push_pattern(L, false);
+    lua_pushvalue(L, 1);
+    memcpy(lua_newuserdata(L, SCAN_INPUT_BYTES), &scan, SCAN_INPUT_BYTES);
+    lua_pushcclosure(L, resume_scan, 3);
     return 1;
 }
 
 /* --- gsub --- */
 
-/* Appends a replacement string, in which %0 to %9 stand for captures. */
-static void add_text(struct pattern *p, struct text *out, const char *at, const char *end) {
-    size_t len;
-    const char *with = lua_tolstring(p->L, 3, &len);
-    for (size_t i = 0; i < len; i++) {
-        if (with[i] != '%' || i + 1 == len) {
-            if (with[i] == '%')
-                text_char(out, 0); /* a trailing % gives NUL, as in Lua 5.1 */
-            else
-                text_char(out, with[i]);
-            continue;
-        }
-        char c = with[++i];
-        if (c < '0' || c > '9') {
-            text_char(out, c);
-        } else if (c == '0') {
-            text_add(out, at, (size_t)(end - at));
-        } else {
-            size_t got;
-            pattern_push_capture(p, c - '1', at, end);
-            const char *bytes = lua_tolstring(p->L, -1, &got);
-            text_add(out, bytes, got);
-            lua_pop(p->L, 1);
-        }
-    }
-}
-
-static void add_replacement(struct pattern *p, struct text *out, const char *at, const char *end) {
-    lua_State *L = p->L;
-    size_t len;
-    switch (lua_type(L, 3)) {
-    case LUA_TFUNCTION:
-        lua_pushvalue(L, 3);
-        vm_check_stack(L);
-        lua_call(L, pattern_push_captures(p, at, end), 1);
-        break;
-    case LUA_TTABLE:
-        pattern_push_capture(p, 0, at, end);
-        lua_gettable(L, 3);
-        break;
-    default: add_text(p, out, at, end); return;
-    }
-    if (!lua_toboolean(L, -1)) {
-        text_add(out, at, (size_t)(end - at));
-    } else {
-        if (!lua_isstring(L, -1)) luaL_error(L, "invalid replacement value (a %s)", luaL_typename(L, -1));
-        const char *bytes = lua_tolstring(L, -1, &len);
-        text_add(out, bytes, len);
-    }
+/* Pops a value and appends it. False and nil stand for the match itself. */
+static void append_popped(lua_State *L, struct text *out, const struct pattern_scan *scan) {
+    struct slice s = scan->found;
+    if (lua_toboolean(L, -1)) s.ptr = lua_tolstring(L, -1, &s.len);
+    if (s.ptr == NULL) luaL_error(L, "invalid replacement value (a %s)", luaL_typename(L, -1));
+    text_add(out, s.ptr, s.len);
     lua_pop(L, 1);
 }
 
+/* Appends a replacement string with %0 to %9 expanded. As on Redis, a final % gives the terminating NUL. */
+static void expand(lua_State *L, struct text *out, const struct pattern_scan *scan, struct slice form) {
+    const char *at = form.ptr, *end = at + form.len;
+    for (const char *escape; at < end && (escape = memchr(at, '%', (size_t)(end - at))); at = escape + 2) {
+        text_add(out, at, (size_t)(escape - at));
+        if (escape[1] >= '1' && escape[1] <= '9') {
+            pattern_push_group(L, scan, escape[1] - '1');
+            append_popped(L, out, scan);
+        } else {
+            struct slice s = escape[1] == '0' ? scan->found : (struct slice){escape + 1, 1};
+            text_add(out, s.ptr, s.len);
+        }
+        vm_tick(L);
+    }
+    if (at < end) text_add(out, at, (size_t)(end - at));
+}
+
+/* Appends the value that argument 3, a function or a table, has for the match. */
+static void look_up(lua_State *L, struct text *out, const struct pattern_scan *scan, int type) {
+    if (type == LUA_TTABLE) {
+        pattern_push_group(L, scan, 0);
+        lua_gettable(L, 3);
+    } else {
+        lua_pushvalue(L, 3);
+        lua_call(L, push_groups(L, scan), 1);
+    }
+    append_popped(L, out, scan);
+}
+
 static int string_gsub(lua_State *L) {
-    struct pattern p = pattern_of(L, 1, 2);
+    struct pattern_scan scan;
+    scan_arguments(L, &scan, false);
+    struct slice form;
+    form.ptr = lua_tolstring(L, 3, &form.len);
     int type = lua_type(L, 3);
-    if (type != LUA_TNUMBER && type != LUA_TSTRING && type != LUA_TFUNCTION && type != LUA_TTABLE)
-        luaL_argerror(L, 3, "string/function/table expected");
-    ptrdiff_t max = luaL_optinteger(L, 4, p.text_end - p.text + 1), count = 0;
-    bool anchored = p.begin < p.end && *p.begin == '^';
-    if (anchored) p.begin++;
+    luaL_argcheck(L, form.ptr || type == LUA_TTABLE || type == LUA_TFUNCTION, 3,
+                  "string/function/table expected");
+    lua_Integer count = 0, limit = luaL_optinteger(L, 4, PTRDIFF_MAX);
+    if (form.ptr == NULL) vm_check_stack(L);
+    scan.pattern = push_pattern(L, true);
     struct text out;
     text_begin(&out, L);
-    const char *at = p.text;
-    while (count < max) {
-        const char *end = pattern_match(&p, at);
-        if (end) {
-            count++;
-            add_replacement(&p, &out, at, end);
-        }
-        if (end && end > at)
-            at = end;
-        else if (at < p.text_end)
-            text_char(&out, *at++);
+    const char *gap = scan.subject.ptr; /* the text after the previous match */
+    for (; count < limit && pattern_next(L, &scan); count++) {
+        text_add(&out, gap, (size_t)(scan.found.ptr - gap));
+        gap = scan.found.ptr + scan.found.len;
+        if (form.ptr)
+            expand(L, &out, &scan, form);
         else
-            break;
-        if (anchored) break;
+            look_up(L, &out, &scan, type);
     }
-    text_add(&out, at, (size_t)(p.text_end - at));
+    text_add(&out, gap, (size_t)(scan.subject.ptr + scan.subject.len - gap));
     text_push(&out);
     lua_pushinteger(L, count);
     return 2;
@@ -254,22 +267,21 @@ static int string_gsub(lua_State *L) {
 
 #define SPEC_MAX 16 /* %, five flags, width and precision of two digits, a dot, "ll", the letter */
 
-/* Reads "%-5.2f" up to its letter, which is left out of `spec`. */
-static const char *take_spec(lua_State *L, const char *at, char *spec) {
-    const char *from = at;
-    at += strspn(at, "-+ #0");
-    if (at - from > 5) luaL_error(L, "invalid format (repeated flags)");
-    for (int i = 0; i < 2 && isdigit((unsigned char)*at); i++)
-        at++;
-    if (*at == '.') {
-        at++;
-        for (int i = 0; i < 2 && isdigit((unsigned char)*at); i++)
-            at++;
+/* Copies a % and the modifiers at `at` into `spec`. Returns the address of the conversion letter. */
+static const char *take_spec(lua_State *L, const char *at, char spec[SPEC_MAX]) {
+    enum { FLAGS, WIDTH, PRECISION } part = FLAGS;
+    int lengths[PRECISION + 1] = {0};
+    for (*spec++ = '%'; *at && *at <= '9'; *spec++ = *at++) {
+        if (part == FLAGS && !strchr(" #+-0", *at)) part = WIDTH;
+        if (part == WIDTH && *at == '.')
+            part = PRECISION;
+        else if (part != FLAGS && *at < '0')
+            break;
+        else if (++lengths[part] > (part == FLAGS ? 5 : 2))
+            luaL_error(L, "invalid format (%s)",
+                       part == FLAGS ? "repeated flags" : "width or precision too long");
     }
-    if (isdigit((unsigned char)*at)) luaL_error(L, "invalid format (width or precision too long)");
-    *spec++ = '%';
-    memcpy(spec, from, (size_t)(at - from));
-    spec[at - from] = 0;
+    *spec = 0;
     return at;
 }
 
@@ -389,11 +401,20 @@ static int string_format(lua_State *L) {
 }
 
 void lib_string_open(lua_State *L) {
-    static const luaL_Reg functions[] = {
-        {"rep", string_rep},       {"find", string_find}, {"match", string_match},
-        {"gmatch", string_gmatch}, {"gsub", string_gsub}, {"format", string_format},
-        {"sub", string_sub},       {"byte", string_byte}, {NULL, NULL}};
+    static const luaL_Reg functions[] = {{"rep", string_rep},
+                                         {"format", string_format},
+                                         {"sub", string_sub},
+                                         {"byte", string_byte},
+                                         {NULL, NULL}};
+    static const luaL_Reg with_cache[] = {
+        {"find", string_find}, {"match", string_match}, {"gmatch", string_gmatch}, {"gsub", string_gsub}};
     luaL_register(L, NULL, functions);
+    for (size_t i = 0; i < sizeof(with_cache) / sizeof(with_cache[0]); i++) {
+        push_empty_cache(L, 0);
+        lua_pushinteger(L, 0);
+        lua_pushcclosure(L, with_cache[i].func, 2);
+        lua_setfield(L, -2, with_cache[i].name);
+    }
     lua_getfield(L, -1, "gmatch");
     lua_setfield(L, -2, "gfind"); /* its older name */
 }

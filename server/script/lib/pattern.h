@@ -1,36 +1,30 @@
-/* Lua patterns as specified in the Lua 5.1 manual. Matching can be interrupted, however much it
- * backtracks. */
+/* The patterns of Lua 5.1 (section 5.4.1 of its manual), compiled for a matcher that can be interrupted. */
 #ifndef TORC_SCRIPT_PATTERN_H
 #define TORC_SCRIPT_PATTERN_H
 
-#include <luajit-2.1/lua.h>
-#include <stdbool.h>
-#include <stddef.h>
+#include "common/base/slice.h"
+#include "server/script/lua/vm.h"
 
-#define PATTERN_CAPTURES_MAX 32
+#define PATTERN_GROUPS_MAX 32
 
-enum { CAPTURE_OPEN = -1, CAPTURE_POSITION = -2 };
+struct pattern;
 
-struct capture {
-    const char *at;
-    ptrdiff_t len; /* or CAPTURE_OPEN or CAPTURE_POSITION */
+/* Iterates over the matches in a subject. The caller sets the first three fields. */
+struct pattern_scan {
+    const struct pattern *pattern;
+    struct slice subject;
+    size_t offset; /* where the next search starts; beyond the subject's length, nothing is found */
+    struct slice found;
+    int groups;                                /* how many captures the match has */
+    const char *marks[2 * PATTERN_GROUPS_MAX]; /* the start and the end of each */
 };
 
-struct pattern {
-    lua_State *L; /* both strings are on its stack */
-    const char *text, *text_end;
-    const char *begin, *end; /* of the pattern */
-    int capture_count;
-    struct capture captures[PATTERN_CAPTURES_MAX];
-    int depth;
-    unsigned steps;
-};
-
-/* Returns the end of the match that starts at `at`, or NULL. Raises an error for a malformed pattern. */
-const char *pattern_match(struct pattern *p, const char *at);
-/* Push capture `i`, or all captures. If the pattern has none and `at` is not NULL, they push the whole
- * match. */
-void pattern_push_capture(struct pattern *p, int i, const char *at, const char *end);
-int pattern_push_captures(struct pattern *p, const char *at, const char *end);
+/* Pushes a userdata, and returns its address. The source ends at its first NUL. Without `may_anchor`, a
+ * leading ^ is an ordinary character. A malformed pattern raises its error in pattern_next. */
+const struct pattern *pattern_compile(lua_State *L, const char *source, bool may_anchor);
+/* Finds the next match, and moves `offset` past it. */
+bool pattern_next(lua_State *L, struct pattern_scan *scan);
+/* Pushes capture `group` (from 0) of the match. If the pattern has none, capture 0 is the whole match. */
+void pattern_push_group(lua_State *L, const struct pattern_scan *scan, int group);
 
 #endif

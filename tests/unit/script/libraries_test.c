@@ -85,6 +85,11 @@ static void patterns(void **state) {
     TRY({"string.find('hello world', 'o w')", "5"}, {"string.match('key=value', '(%w+)=(%w+)')", "key"},
         {"string.gsub('hello', 'l+', function(s) return #s end)", "he2o"},
         {"string.gsub('abc', '%w', '%0%0')", "aabbcc"}, {"string.match('f(a(b)c)d', '%b()')", "(a(b)c)"},
+        {"(('x'):rep(2^20 + 2) .. 'abcdef'):find('abc')", "1048579"}, /* across two search windows */
+        {"(('x'):rep(2^20 + 4) .. 'abcdef'):find('abc')", "1048581"},
+        /* The program that is running outlives its cache. */
+        {"('ab'):gsub('.', function(c) for i = 1, 600 do c:gsub(i, '') end collectgarbage() return 1 end)",
+         "11"},
         {"string.match('THE (quick) fox', '%f[%a]%l+')", "quick"},
         {"string.match('  x  ', '^%s*(.-)%s*$')", "x"}, {"string.match('abc', '()b()')", "2"},
         {"string.format('%q', 'a\\0\\n')", "\\\"a\\\\000\\\\\\n\\\""});
