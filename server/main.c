@@ -23,24 +23,20 @@
 #define CRASH_REPORT_MS 10000
 
 static const char usage[] =
-    "Usage: torc-server [/path/to/redis.conf] [options] [-]\n"
-    "       torc-server - (read config from stdin)\n"
-    "       torc-server /path/to/redis.conf --check (report errors in the file, and exit)\n"
-    "       torc-server -v or --version\n"
-    "       torc-server -h or --help\n"
+    "Usage: torc-server [FILE] [--NAME VALUE]... [-] [--check]\n"
     "\n"
-    "Options are those of the configuration file, with two dashes before their "
-    "names; redis.conf, which comes\n"
-    "with Torc, describes each. Those of redis-server are understood.\n"
+    "Runs one Torc server. Every argument is optional.\n"
     "\n"
-    "Examples:\n"
-    "       torc-server (run the server with default conf)\n"
-    "       echo 'maxmemory 128mb' | torc-server -\n"
-    "       torc-server /etc/torc/6379.conf\n"
-    "       torc-server --port 7777\n"
-    "       torc-server --port 7777 --requirepass \"not easy to guess\"\n"
-    "       torc-server /etc/redis.conf --loglevel verbose -\n"
-    "       torc-server --io-engine epoll\n";
+    "  FILE            a configuration file; one written for redis-server works too\n"
+    "  --NAME VALUE    sets an option, and overrides FILE\n"
+    "  -               takes more configuration from standard input\n"
+    "  --check         reports errors in the configuration, and exits\n"
+    "  -v, --version   prints the version\n"
+    "  -h, --help      prints this text\n"
+    "\n"
+    "The redis.conf that comes with Torc describes each option. For example, this starts a cache:\n"
+    "\n"
+    "  torc-server --maxmemory 2gb --maxmemory-policy allkeys-lru\n";
 
 /* The word asks for a sentinel, unless it is the option of one ("--sentinel monitor …"). */
 static bool asks_for_sentinel(int argc, char **argv, int at) {

@@ -91,8 +91,9 @@ static void say_info(void) {
 static void say_state(void) {
     say_command();
     say_info();
-    say("\n=== TORC BUG REPORT END. Make sure to include from START to END. ===\n\n"
-        "       Please report the crash by opening an issue of the project.\n\n");
+    say("\n=== TORC BUG REPORT END ===\n\n"
+        "To help us find the cause, send Torc's developers this whole report and the output of "
+        "--version.\n\n");
 }
 
 static void begin_report(void) {
@@ -104,7 +105,7 @@ static void begin_report(void) {
     sigaddset(&alarm, SIGALRM);
     sigprocmask(SIG_UNBLOCK, &alarm, NULL);
     setitimer(ITIMER_REAL, &end, NULL);
-    say("\n\n=== TORC BUG REPORT START: Cut & paste starting from here ===\n");
+    say("\n\n=== TORC BUG REPORT START ===\n");
 }
 
 static void die_of(int signo) {

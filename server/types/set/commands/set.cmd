@@ -164,7 +164,7 @@ SMISMEMBER -3
 
 SMOVE 4
   status      built
-  summary     Move a member from one set to another
+  summary     Take a member out of the source set and add it to the destination, atomically
   since       1.0.0
   flags       write fast
   complexity  O(1)
