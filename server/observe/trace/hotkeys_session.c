@@ -12,6 +12,7 @@
 #include "common/metrics/hot_keys.h"
 #include "common/slots/slot_set.h"
 #include "server/commands/support/help.h"
+#include "server/commands/support/keywords.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/slot_index.h"
 #include "server/observe/trace/redact.h"
@@ -119,71 +120,79 @@ void hotkeys_deinit(struct hotkeys *h) {
 
 /* --- START, STOP, RESET --- */
 
-/* Each of the next two takes a count at argv[*at] and that many words, and moves *at behind them. */
-static bool parse_metrics(struct call *call, int *at, struct hotkeys_session *s) {
+/* An option that is followed by a count, and by so many items. */
+struct list_option {
+    int64_t count_max;
+    const char *if_miscounted, *if_short;
+    bool (*add)(struct call *call, int arg, struct hotkeys_session *s);
+};
+
+/* An unknown name is ignored. */
+static bool add_metric(struct call *call, int arg, struct hotkeys_session *s) {
     static const char *const names[METRICS] = {"CPU", "NET"};
-    int64_t count;
-    if (!call_int64_range(call, (*at)++, 1, METRICS, &count, "ERR METRICS count must be > 0 and <= 2"))
-        return false;
-    if (count > call->argc - *at)
-        return call_fail(call, "ERR METRICS count does not match number of metric types provided");
-    for (; count > 0; count--, ++*at)
-        for (enum metric m = 0; m < METRICS; m++) {
-            if (!slice_is(call->argv[*at], names[m])) continue;
-            if (s->wanted[m]) {
-                resp_errorf(call->reply, "ERR METRICS %s defined more than once!", names[m]);
-                return false;
-            }
-            s->wanted[m] = true;
-        }
-    return s->wanted[METRIC_CPU] || s->wanted[METRIC_NET] ||
-           call_fail(call, "ERR METRICS no valid metrics passed. Supported: CPU|NET");
-}
-
-static bool parse_slots(struct call *call, int *at, struct hotkeys_session *s) {
-    int64_t count, slot;
-    if (!call->keyspace->conf.slotted)
-        return call_fail(call, "ERR SLOTS parameter cannot be used in non-cluster mode");
-    if (s->has_slots) return call_fail(call, "ERR SLOTS parameter already specified");
-    if (!call_int64_range(call, (*at)++, 1, SLOTS_COUNT, &count,
-                          "ERR SLOTS count must be between 1 and 16384"))
-        return false;
-    if (count > call->argc - *at) return call_fail(call, "ERR not enough slot numbers provided");
-    for (; count > 0; count--) {
-        if (!call_int64_range(call, (*at)++, 0, SLOTS_COUNT - 1, &slot, "ERR Invalid or out of range slot"))
-            return false;
-        if (slot_is_hidden(call->keyspace->slots_hidden, (unsigned)slot)) {
-            resp_errorf(call->reply, "ERR slot %d not handled by this node", (int)slot);
+    for (enum metric m = 0; m < METRICS; m++) {
+        if (!slice_is(call->argv[arg], names[m])) continue;
+        if (s->wanted[m]) {
+            resp_errorf(call->reply, "ERR METRICS %s defined more than once!", names[m]);
             return false;
         }
-        if (slot_set_has(&s->slots, (unsigned)slot)) return call_fail(call, "ERR duplicate slot number");
-        slot_set_add(&s->slots, (unsigned)slot);
+        s->wanted[m] = true;
     }
-    return s->has_slots = true;
-}
-
-static bool parse_option(struct call *call, int *at, struct hotkeys_session *s) {
-    struct slice word = call->argv[(*at)++];
-    if (*at == call->argc) return call_fail(call, ERR_SYNTAX);
-    if (slice_is(word, "count"))
-        return call_int64_range(call, (*at)++, 1, 64, &s->count, "ERR COUNT must be between 1 and 64");
-    if (slice_is(word, "duration"))
-        return call_int64_range(call, (*at)++, 1, 1000000, &s->duration_s,
-                                "ERR DURATION must be between 1 and 1000000");
-    if (slice_is(word, "sample"))
-        return call_int64_range(call, (*at)++, 1, INT32_MAX, &s->sample_ratio,
-                                "ERR SAMPLE ratio must be positive");
-    return slice_is(word, "slots") ? parse_slots(call, at, s) : call_fail(call, ERR_SYNTAX);
-}
-
-static bool parse_start(struct call *call, struct hotkeys_session *s) {
-    int at = 3;
-    if (call->argc < 4 || !slice_is(call->argv[2], "metrics"))
-        return call_fail(call, "ERR METRICS parameter is required");
-    if (!parse_metrics(call, &at, s)) return false;
-    while (at < call->argc)
-        if (!parse_option(call, &at, s)) return false;
     return true;
+}
+
+static bool add_slot(struct call *call, int arg, struct hotkeys_session *s) {
+    int64_t slot;
+    if (!call_int64_range(call, arg, 0, SLOTS_COUNT - 1, &slot, "ERR Invalid or out of range slot"))
+        return false;
+    if (slot_set_has(&s->slots, (unsigned)slot)) return call_fail(call, "ERR duplicate slot number");
+    slot_set_add(&s->slots, (unsigned)slot);
+    s->has_slots = true;
+    if (!slot_is_hidden(call->keyspace->slots_hidden, (unsigned)slot)) return true;
+    resp_errorf(call->reply, "ERR slot %d not handled by this node", (int)slot);
+    return false;
+}
+
+static const struct list_option metric_list = {
+    METRICS, "ERR METRICS count must be > 0 and <= 2",
+    "ERR METRICS count does not match number of metric types provided", add_metric};
+static const struct list_option slot_list = {SLOTS_COUNT, "ERR SLOTS count must be between 1 and 16384",
+                                             "ERR not enough slot numbers provided", add_slot};
+
+enum { COUNT, DURATION, SAMPLE, NUMBERS };
+static const struct keyword number_options[NUMBERS] = {
+    [COUNT] = {"count", true, .error = "ERR COUNT must be between 1 and 64", 1, 64},
+    [DURATION] = {"duration", true, .error = "ERR DURATION must be between 1 and 1000000", 1, 1000000},
+    [SAMPLE] = {"sample", true, .error = "ERR SAMPLE ratio must be positive", 1, INT32_MAX},
+};
+
+static bool begins_list(const struct call *call, int at, const char *word) {
+    return at + 1 < call->argc && slice_is(call->argv[at], word);
+}
+
+/* The arguments are one or two clauses, each a list and then any options with a number. */
+static bool parse_start(struct call *call, struct hotkeys_session *s) {
+    int64_t numbers[NUMBERS] = {[COUNT] = COUNT_DEFAULT, [SAMPLE] = 1}, items;
+    int at = 2;
+    if (!begins_list(call, at, "metrics")) return call_fail(call, "ERR METRICS parameter is required");
+    for (const struct list_option *list = &metric_list;; list = &slot_list) {
+        if (!call_int64_range(call, at + 1, 1, list->count_max, &items, list->if_miscounted)) return false;
+        at += 2;
+        if (items > call->argc - at) return call_fail(call, list->if_short);
+        while (items--)
+            if (!list->add(call, at++, s)) return false;
+        if (!s->wanted[METRIC_CPU] && !s->wanted[METRIC_NET])
+            return call_fail(call, "ERR METRICS no valid metrics passed. Supported: CPU|NET");
+        if (!keywords_read(call, &at, number_options, NUMBERS, numbers)) return false;
+        if (!begins_list(call, at, "slots")) break;
+        if (s->has_slots) return call_fail(call, "ERR SLOTS parameter already specified");
+        if (!call->keyspace->conf.slotted)
+            return call_fail(call, "ERR SLOTS parameter cannot be used in non-cluster mode");
+    }
+    s->count = numbers[COUNT];
+    s->duration_s = numbers[DURATION];
+    s->sample_ratio = numbers[SAMPLE];
+    return at == call->argc || call_fail(call, ERR_SYNTAX);
 }
 
 static void cmd_hotkeys_start(struct call *call) {
@@ -193,8 +202,6 @@ static void cmd_hotkeys_start(struct call *call) {
         return;
     }
     struct hotkeys_session *s = mem_zalloc(sizeof(*s));
-    s->count = COUNT_DEFAULT;
-    s->sample_ratio = 1;
     if (!parse_start(call, s)) {
         mem_free_sized(s, sizeof(*s));
         return;

@@ -10,6 +10,7 @@ proc hotkeys_again {args} {
 start_server {tags {hotkeys torc external:skip}} {
     test "Without a session there is no report, and bad options start none" {
         assert_replies {
+            {hotkeys start metrics}                 {-ERR METRICS parameter is required}
             {hotkeys start metrics 0 cpu}           {-ERR METRICS count must be > 0 and <= 2}
             {hotkeys start metrics 2 cpu}           {-ERR METRICS count does not match number of metric types provided}
             {hotkeys start metrics 2 cpu cpu}       {-ERR METRICS CPU defined more than once!}

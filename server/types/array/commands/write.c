@@ -103,38 +103,44 @@ static void cmd_arinsert(struct call *call) {
     array_reply_index(call->reply, a->next_insert - 1);
 }
 
-/* A ring's size is not stored. It has changed if the array is longer, or is shorter and has wrapped. */
-static bool is_resized(const struct array *a, uint64_t size) {
-    return a->length > size || (a->length < size && a->next_insert && a->next_insert < a->length);
+/* The number of elements that lie directly below `end` without a gap, up to `limit`. */
+static uint64_t unbroken_below(const struct array *a, uint64_t end, uint64_t limit) {
+    uint64_t count = 0;
+    while (count < limit && count < end && array_get(a, end - 1 - count) != WORD_NONE)
+        count++;
+    return count;
 }
 
-/* A new value with up to `size` of the latest elements, the oldest at index 0. A gap ends them. */
-static struct entry *unwrap_ring(const struct entry *e, uint64_t size) {
-    const struct array *ring = array_of(e);
-    uint64_t at = ring->next_insert % ring->length, count = 0;
-    for (; count < size && count < ring->length; count++) {
-        uint64_t previous = (at ? at : ring->length) - 1;
-        if (array_get(ring, previous) == WORD_NONE) break;
-        at = previous;
-    }
-    struct entry *fresh = array_create(entry_key(e), entry_deadline(e));
-    for (struct array *a = array_of(fresh); a->count < count; at = (at + 1) % ring->length)
-        array_set(a, a->next_insert++, word_copy(array_get(ring, at)));
-    return fresh;
+static void insert_range(struct array *to, const struct array *from, uint64_t end, uint64_t count) {
+    if (count == 0) return;
+    for (struct array_scan s = array_scan(from, end - count, end - 1); array_scan_next(&s);)
+        array_set(to, to->next_insert++, word_copy(s.word));
+}
+
+/* A ring is two ranges that meet at its insert position: │ newer │ older │. If they do not suit `size`, returns a
+ * new value, │ older │ newer │, with as much of their ends as fits and has no gap. Otherwise returns `e`. */
+static struct entry *ring_of_size(struct entry *e, struct slice name, uint64_t size) {
+    const struct array *a = array_of(e);
+    bool has_both = a->next_insert > 0 && a->next_insert < a->length;
+    if (has_both ? a->length == size : a->length <= size) return e;
+    uint64_t seam = a->next_insert % a->length, capacity = size < a->length ? size : a->length;
+    uint64_t newer = unbroken_below(a, seam, capacity);
+    uint64_t older = newer == seam ? unbroken_below(a, a->length, capacity - newer) : 0;
+    struct entry *swapped = array_create(name, entry_deadline(e));
+    insert_range(array_of(swapped), a, a->length, older);
+    insert_range(array_of(swapped), a, seam, newer);
+    return swapped;
 }
 
 static void cmd_arring(struct call *call) {
     int64_t size;
     struct key_ref ref;
-    if (!call_int64_msg(call, 2, &size, "ERR invalid size")) return;
-    if (size <= 0) {
-        resp_error(call->reply, "ERR size must be positive");
+    if (!call_int64_msg(call, 2, &size, "ERR invalid size") ||
+        !(size > 0 || call_fail(call, "ERR size must be positive")) ||
+        !key_open_typed(call, 1, VALUE_ARRAY, &ref))
         return;
-    }
-    if (!key_open_typed(call, 1, VALUE_ARRAY, &ref)) return;
 
-    struct entry *e = value_to_write(&ref);
-    if (is_resized(array_of(e), (uint64_t)size)) e = unwrap_ring(e, (uint64_t)size);
+    struct entry *e = ring_of_size(value_to_write(&ref), ref.name, (uint64_t)size);
     struct array *a = array_of(e);
     for (int arg = 3; arg < call->argc; arg++) {
         a->next_insert %= (uint64_t)size;

@@ -69,16 +69,13 @@ bool hash_parse_hexpire(struct call *call, enum expiry_word unit, struct hash_re
 
 /* --- HGETEX and HSETEX --- */
 
-/* Takes the count behind FIELDS, which is argv[*at], and `width` arguments for each field. */
-static bool take_fields(struct call *call, int *at, int width, struct hash_fields *out) {
-    if (out->count) return call_fail(call, "ERR FIELDS keyword specified multiple times");
-    if (*at + 1 == call->argc) return call_fail_arity(call);
+/* Reads the list whose count is argv[at]. Each field has `width` arguments. */
+static bool read_list(struct call *call, int at, int width, struct hash_fields *out) {
     int64_t count;
-    if (!call_int64_range(call, *at + 1, 1, INT32_MAX, &count, "ERR invalid number of fields")) return false;
-    if (count * width > call->argc - *at - 2) return call_fail(call, "ERR wrong number of arguments");
-    *out = (struct hash_fields){call->argv + *at + 2, (size_t)count};
-    *at += 1 + (int)count * width;
-    return true;
+    if (at == call->argc) return call_fail_arity(call);
+    if (!call_int64_range(call, at, 1, INT32_MAX, &count, "ERR invalid number of fields")) return false;
+    *out = (struct hash_fields){call->argv + at + 1, (size_t)count};
+    return at + count * width < call->argc || call_fail(call, "ERR wrong number of arguments");
 }
 
 static bool take_expiry(struct call *call, int *at, enum expiry_word word, bool sets,
@@ -108,7 +105,10 @@ static bool parse_with_expiry(struct call *call, bool sets, struct hash_request 
     for (int at = 2; at < call->argc; at++) {
         struct slice word = call->argv[at];
         if (slice_is(word, "fields")) {
-            if (!take_fields(call, &at, sets ? 2 : 1, &out->fields)) return false;
+            int width = sets ? 2 : 1;
+            if (out->fields.count) return call_fail(call, "ERR FIELDS keyword specified multiple times");
+            if (!read_list(call, ++at, width, &out->fields)) return false;
+            at += (int)out->fields.count * width;
             continue;
         }
         enum expiry_word expiry = expiry_word_of(word, sets ? EXPIRY_KEEP : EXPIRY_PERSIST);

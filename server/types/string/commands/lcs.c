@@ -1,32 +1,23 @@
 /* LCS: the longest common subsequence of two strings, as itself, its length, or where its pieces lie. */
 #include "server/ds/lcs.h"
 #include "commands/command_ids.h"
+#include "server/commands/support/keywords.h"
 #include "server/types/string/commands/string_common.h"
 
-struct lcs_options {
-    bool len, idx, with_match_len;
-    int64_t min_match_len;
+enum { LEN, IDX, WITHMATCHLEN, MINMATCHLEN, OPTIONS };
+static const struct keyword keywords[OPTIONS] = {
+    [LEN] = {.word = "len"},
+    [IDX] = {.word = "idx"},
+    [WITHMATCHLEN] = {.word = "withmatchlen"},
+    [MINMATCHLEN] = {"minmatchlen", true, .error = ERR_NOT_INT, INT64_MIN, INT64_MAX},
 };
 
-/* False: an error was replied. */
-static bool lcs_parse(struct call *call, struct lcs_options *options) {
-    for (int i = 3; i < call->argc; i++) {
-        struct slice arg = call->argv[i];
-        if (slice_is(arg, "idx")) {
-            options->idx = true;
-        } else if (slice_is(arg, "len")) {
-            options->len = true;
-        } else if (slice_is(arg, "withmatchlen")) {
-            options->with_match_len = true;
-        } else if (slice_is(arg, "minmatchlen") && i + 1 < call->argc) {
-            if (!call_int64(call, ++i, &options->min_match_len)) return false;
-        } else {
-            return call_fail(call, ERR_SYNTAX);
-        }
-    }
-    if (options->len && options->idx)
-        return call_fail(call, "ERR If you want both the length and indexes, please just use IDX.");
-    return true;
+static bool read_options(struct call *call, int64_t *options) {
+    int at = 3;
+    if (!keywords_read(call, &at, keywords, OPTIONS, options)) return false;
+    if (at < call->argc) return call_fail(call, ERR_SYNTAX);
+    return !options[LEN] || !options[IDX] ||
+           call_fail(call, "ERR If you want both the length and indexes, please just use IDX.");
 }
 
 /* The limit is that of a table with an integer per cell. What is computed here needs a small part of that,
@@ -58,7 +49,7 @@ static void reply_range(struct resp_writer *w, size_t first, size_t len) {
     resp_int(w, (int64_t)(first + len - 1));
 }
 
-static void reply_matches(struct call *call, struct lcs *lcs, const struct lcs_options *options) {
+static void reply_matches(struct call *call, struct lcs *lcs, const int64_t *options) {
     struct resp_writer *w = call->reply;
     resp_map(w, 2);
     resp_bulk_cstr(w, "matches");
@@ -66,12 +57,12 @@ static void reply_matches(struct call *call, struct lcs *lcs, const struct lcs_o
     size_t count = 0;
     struct lcs_run run;
     while (lcs_next(lcs, &run)) {
-        if ((int64_t)run.len < options->min_match_len) continue;
+        if ((int64_t)run.len < options[MINMATCHLEN]) continue;
         count++;
-        resp_array(w, options->with_match_len ? 3 : 2);
+        resp_array(w, options[WITHMATCHLEN] ? 3 : 2);
         reply_range(w, run.a, run.len);
         reply_range(w, run.b, run.len);
-        if (options->with_match_len) resp_int(w, (int64_t)run.len);
+        if (options[WITHMATCHLEN]) resp_int(w, (int64_t)run.len);
     }
     resp_deferred_fill(w, matches, RESP_ARRAY, count);
     resp_bulk_cstr(w, "len");
@@ -86,22 +77,22 @@ static void cmd_lcs(struct call *call) {
         resp_error(call->reply, "ERR The specified keys must contain string values");
         return;
     }
-    struct lcs_options options = {0};
-    if (!lcs_parse(call, &options)) return;
+    int64_t options[OPTIONS] = {0};
+    if (!read_options(call, options)) return;
     char scratch_a[STRING_VIEW_CHARS], scratch_b[STRING_VIEW_CHARS];
     struct slice a = entry_a ? string_view(entry_a, scratch_a) : SLICE("");
     struct slice b = entry_b ? string_view(entry_b, scratch_b) : SLICE("");
     if (!lcs_size_allowed(call, a.len, b.len)) return;
     struct lcs lcs;
-    if (!lcs_init(&lcs, a, b, !options.len)) {
+    if (!lcs_init(&lcs, a, b, !options[LEN])) {
         resp_error(call->reply, "ERR Insufficient memory, failed allocating transient memory for LCS");
         return;
     }
 
-    if (options.len)
+    if (options[LEN])
         resp_int(call->reply, (int64_t)lcs.len);
-    else if (options.idx)
-        reply_matches(call, &lcs, &options);
+    else if (options[IDX])
+        reply_matches(call, &lcs, options);
     else
         reply_text(call, &lcs);
     lcs_deinit(&lcs);

@@ -9,6 +9,7 @@
 #include "commands/command_ids.h"
 #include "common/base/num.h"
 #include "server/commands/support/expiry_words.h"
+#include "server/commands/support/keywords.h"
 #include "server/types/string/commands/string_common.h"
 #include <float.h>
 #include <math.h>
@@ -16,8 +17,7 @@
 _Static_assert(LDBL_MANT_DIG >= 64, "a long double must hold every 64-bit integer");
 
 struct request {
-    bool is_float, has_increment, saturate, only_new_ttl;
-    int lower_arg, upper_arg; /* positions; 0: not given */
+    bool is_float, saturate, only_new_ttl;
     struct expiry expiry;
     long double increment, lower, upper;
     int64_t deadline_ms;
@@ -33,50 +33,54 @@ static bool parse_number(struct slice text, bool is_float, long double *out) {
     return true;
 }
 
-static bool read_number(struct call *call, struct slice text, const char *name, bool is_float,
-                        long double *out) {
-    if (parse_number(text, is_float, out)) return true;
+/* `arg` is 0 for an option that was not given, which leaves *out as it is. */
+static bool read_number(struct call *call, int64_t arg, const char *name, bool is_float, long double *out) {
+    if (arg == 0 || parse_number(call->argv[arg], is_float, out)) return true;
     resp_errorf(call->reply, "ERR %s is not %s", name,
                 is_float ? "a valid float" : "an integer or out of range");
     return false;
 }
 
-/* Takes argv[*at] and its value. Each option may be given once. */
-static bool parse_option(struct call *call, int *at, struct request *r) {
-    struct slice word = call->argv[*at];
-    bool has_value = *at + 1 < call->argc;
-    if (has_value && !r->has_increment && (slice_is(word, "byint") || slice_is(word, "byfloat"))) {
-        r->has_increment = true;
-        r->is_float = slice_is(word, "byfloat");
-        if (!read_number(call, call->argv[++*at], "Increment", r->is_float, &r->increment)) return false;
-        if (isinf(r->increment)) return call_fail(call, "ERR BYFLOAT increment cannot be Infinity");
-    } else if (has_value && !r->lower_arg && slice_is(word, "lbound")) {
-        r->lower_arg = ++*at;
-    } else if (has_value && !r->upper_arg && slice_is(word, "ubound")) {
-        r->upper_arg = ++*at;
-    } else if (!r->saturate && slice_is(word, "saturate")) {
-        r->saturate = true;
-    } else if (!r->only_new_ttl && slice_is(word, "enx")) {
-        r->only_new_ttl = true;
-    } else if (r->expiry.word != EXPIRY_NONE || !expiry_parse(call, at, EXPIRY_PERSIST, &r->expiry)) {
-        return call_fail(call, ERR_SYNTAX);
-    }
-    return !(r->only_new_ttl && r->expiry.word == EXPIRY_PERSIST) || call_fail(call, ERR_SYNTAX);
-}
+enum { BYINT, BYFLOAT, EX, PX, EXAT, PXAT, PERSIST, ENX, LBOUND, UBOUND, SATURATE, OPTIONS };
+_Static_assert(PXAT - EX == EXPIRY_PXAT - EXPIRY_EX, "the rows with a time are those of enum expiry_word");
+static const struct keyword keywords[OPTIONS] = {
+    [BYINT] = {"byint", true, .groups = 1 << BYINT},
+    [BYFLOAT] = {"byfloat", true, .groups = 1 << BYINT},
+    [EX] = {"ex", true, .groups = 1 << EX},
+    [PX] = {"px", true, .groups = 1 << EX},
+    [EXAT] = {"exat", true, .groups = 1 << EX},
+    [PXAT] = {"pxat", true, .groups = 1 << EX},
+    [PERSIST] = {"persist", .groups = 1 << EX | 1 << ENX},
+    [ENX] = {"enx", .groups = 1 << ENX},
+    [LBOUND] = {"lbound", true, .groups = 1 << LBOUND},
+    [UBOUND] = {"ubound", true, .groups = 1 << UBOUND},
+    [SATURATE] = {"saturate", .groups = 1 << SATURATE},
+};
 
 static bool parse(struct call *call, struct request *r) {
-    *r = (struct request){.increment = 1, .deadline_ms = ENTRY_NO_DEADLINE};
-    for (int at = 2; at < call->argc; at++)
-        if (!parse_option(call, &at, r)) return false;
-    r->lower = r->is_float ? -LDBL_MAX : (long double)INT64_MIN;
-    r->upper = r->is_float ? LDBL_MAX : (long double)INT64_MAX;
-    if (r->lower_arg && !read_number(call, call->argv[r->lower_arg], "LBOUND", r->is_float, &r->lower))
-        return false;
-    if (r->upper_arg && !read_number(call, call->argv[r->upper_arg], "UBOUND", r->is_float, &r->upper))
-        return false;
-    if (r->lower > r->upper) return call_fail(call, "ERR LBOUND can't be greater than UBOUND");
-    if (r->only_new_ttl && !r->expiry.arg) return call_fail(call, "ERR ENX flag requires an expiration");
-    return !r->expiry.arg || expiry_key_deadline(call, r->expiry, &r->deadline_ms);
+    int64_t at[OPTIONS] = {0};
+    int end = 2;
+    if (!keywords_read(call, &end, keywords, OPTIONS, at)) return false;
+    *r = (struct request){.is_float = at[BYFLOAT],
+                          .saturate = at[SATURATE],
+                          .only_new_ttl = at[ENX],
+                          .expiry.word = at[PERSIST] ? EXPIRY_PERSIST : EXPIRY_NONE,
+                          .increment = 1,
+                          .lower = at[BYFLOAT] ? -LDBL_MAX : (long double)INT64_MIN,
+                          .upper = at[BYFLOAT] ? LDBL_MAX : (long double)INT64_MAX,
+                          .deadline_ms = ENTRY_NO_DEADLINE};
+    for (unsigned row = EX; row <= PXAT; row++)
+        if (at[row]) r->expiry = (struct expiry){EXPIRY_EX + row - EX, (int)at[row]};
+
+    /* The order decides which error is replied. */
+    return read_number(call, at[r->is_float ? BYFLOAT : BYINT], "Increment", r->is_float, &r->increment) &&
+           (!isinf(r->increment) || call_fail(call, "ERR BYFLOAT increment cannot be Infinity")) &&
+           (end == call->argc || call_fail(call, ERR_SYNTAX)) &&
+           read_number(call, at[LBOUND], "LBOUND", r->is_float, &r->lower) &&
+           read_number(call, at[UBOUND], "UBOUND", r->is_float, &r->upper) &&
+           (r->lower <= r->upper || call_fail(call, "ERR LBOUND can't be greater than UBOUND")) &&
+           (r->expiry.arg ? expiry_key_deadline(call, r->expiry, &r->deadline_ms)
+                          : !at[ENX] || call_fail(call, "ERR ENX flag requires an expiration"));
 }
 
 /* --- the counter --- */

@@ -51,26 +51,21 @@ static bool read_double(struct arguments *args, double *out, const char *error) 
     return num_parse_double(text.ptr, text.len, out) || refuse(args, error);
 }
 
+/* Both notations give the size in their first operand. What no blob supplies is read from further arguments.
+ */
 static bool read_vector(struct arguments *args) {
-    if (take_word(args, "fp32", 1)) {
-        struct slice blob = args->call->argv[args->next++];
-        args->count = blob.len / sizeof(float);
-        if (blob.len % sizeof(float) || args->count == 0 || args->count > VECTOR_DIMENSIONS_MAX)
-            return refuse(args, ERR_VECTOR);
-        args->values = memcpy(mem_alloc(blob.len), blob.ptr, blob.len);
-        return true;
-    }
-    if (!take_word(args, "values", 1)) return refuse(args, ERR_VECTOR);
-    if (!read_count(args, 1, num_clamp(args->call->argc - args->next - 1, 0, VECTOR_DIMENSIONS_MAX),
-                    &args->count, ERR_VECTOR))
+    bool is_blob = take_word(args, "fp32", 1);
+    struct slice blob = is_blob ? args->call->argv[args->next++] : SLICE("");
+    size_t filled = args->count = blob.len / sizeof(float);
+    if (!is_blob && take_word(args, "values", 1) &&
+        !read_count(args, 1, args->call->argc - args->next - 1, &args->count, ERR_VECTOR))
         return false;
-    args->values = mem_alloc(args->count * sizeof(float));
-    for (size_t i = 0; i < args->count; i++) {
-        double value;
-        if (!read_double(args, &value, ERR_VECTOR)) return false;
-        args->values[i] = (float)value;
-    }
-    return true;
+    if (args->count == 0 || args->count > VECTOR_DIMENSIONS_MAX || blob.len % sizeof(float))
+        return refuse(args, ERR_VECTOR);
+    args->values = memcpy(mem_alloc(args->count * sizeof(float)), blob.ptr, blob.len);
+    for (double value; filled < args->count && read_double(args, &value, ERR_VECTOR);)
+        args->values[filled++] = (float)value;
+    return filled == args->count;
 }
 
 static bool refuse_dimensions(const struct arguments *args, const struct vectorset *set) {
@@ -125,21 +120,29 @@ static bool read_addition(struct arguments *args, struct addition *add) {
     return true;
 }
 
-static bool fits_set(const struct arguments *args, const struct addition *add, const struct vectorset *set) {
-    if (add->quantization != set->shape.quantization)
-        return refuse(args, "ERR asked quantization mismatch with existing vector set");
-    if (add->m != set->shape.m) return refuse(args, "ERR asked M value mismatch with existing vector set");
-    if ((set->projection ? add->reduced : args->count) != set->shape.dimensions)
-        return refuse_dimensions(args, set);
-    if (set->projection) return fits_projection(args, set);
-    return !add->reduced || refuse(args, "ERR cannot add projection to existing set without projection");
-}
-
-static struct entry *create_for(const struct arguments *args, const struct addition *add) {
-    struct vectorset_shape shape = {.quantization = add->quantization,
+static struct vectorset_shape shape_for(const struct arguments *args, const struct addition *add) {
+    return (struct vectorset_shape){.quantization = add->quantization,
                                     .dimensions = (uint32_t)(add->reduced ? add->reduced : args->count),
                                     .input_dimensions = add->reduced ? (uint32_t)args->count : 0,
                                     .m = (uint32_t)add->m};
+}
+
+/* An addition fits if it would create a set of the same shape. The rest only chooses the error. */
+static bool fits_set(const struct arguments *args, const struct addition *add, const struct vectorset *set) {
+    struct vectorset_shape asked = shape_for(args, add), own = set->shape;
+    if (memcmp(&asked, &own, sizeof(own)) == 0) return true;
+    if (asked.quantization != own.quantization || asked.m != own.m) {
+        resp_errorf(args->call->reply, "ERR asked %s mismatch with existing vector set",
+                    asked.quantization == own.quantization ? "M value" : "quantization");
+        return false;
+    }
+    if (own.dimensions != (set->projection ? add->reduced : args->count)) return refuse_dimensions(args, set);
+    return set->projection ? fits_projection(args, set)
+                           : refuse(args, "ERR cannot add projection to existing set without projection");
+}
+
+static struct entry *create_for(const struct arguments *args, const struct addition *add) {
+    struct vectorset_shape shape = shape_for(args, add);
     if (vectorset_projection_bytes(&shape) <= (size_t)PROJECTION_MB_MAX << 20)
         return vectorset_create(args->call->argv[1], &shape, NULL, &args->call->keyspace->secret);
     resp_errorf(args->call->reply, "ERR the matrix of this projection would exceed %d MB", PROJECTION_MB_MAX);
