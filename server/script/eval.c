@@ -4,12 +4,12 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/commands/declared_keys.h"
-#include "common/conf/conf_words.h"
 #include "server/commands/support/help.h"
 #include "server/exec/halt.h"
 #include "server/keyspace/request/trial.h"
 #include "server/keyspace/request/unit.h"
 #include "server/persist/files/script_store.h"
+#include "server/script/first_line.h"
 #include "server/script/lib/libraries.h"
 #include "server/script/lua/source.h"
 #include "server/script/run/lib_redis.h"
@@ -37,50 +37,6 @@ static int open_redis(lua_State *L) {
 static struct vm *vm_for(struct eval *e) {
     if (e->vm == NULL) e->vm = runner_create_vm(e->runner, open_redis);
     return e->vm;
-}
-
-/* --- the shebang line --- */
-
-/* Parses a line like "#!lua flags=no-writes,allow-oom" into *flags and its length. On failure appends the
- * reason to *error and returns false. */
-static bool read_shebang(struct slice text, uint32_t *flags, size_t *len, struct buf *error) {
-    *flags = SCRIPT_UNDECLARED;
-    *len = 0;
-    if (text.len < 2 || memcmp(text.ptr, "#!", 2) != 0) return true;
-    const char *end = memchr(text.ptr, '\n', text.len);
-    if (end == NULL) {
-        buf_append_str(error, "Invalid script shebang");
-        return false;
-    }
-    *len = (size_t)(end - text.ptr);
-    struct conf_line line;
-    if (!conf_line_split((struct slice){text.ptr, *len}, &line)) {
-        buf_append_str(error, "Invalid engine in script shebang");
-        return false;
-    }
-    *flags = 0;
-    if (!slice_eq(line.word[0], SLICE("#!lua")))
-        buf_printf(error, "Unexpected engine in script shebang: %s", line.word[0].ptr);
-    for (int i = 1; i < line.count && error->len == 0; i++) {
-        struct slice word = line.word[i];
-        if (word.len < 6 || memcmp(word.ptr, "flags=", 6) != 0) {
-            buf_printf(error, "Unknown lua shebang option: %s", word.ptr);
-            break;
-        }
-        for (const char *at = word.ptr + 6, *stop = word.ptr + word.len; at < stop;) {
-            const char *comma = memchr(at, ',', (size_t)(stop - at));
-            if (comma == NULL) comma = stop;
-            uint32_t flag = script_flag_named((struct slice){at, (size_t)(comma - at)});
-            if (flag == 0) {
-                buf_printf(error, "Unexpected flag in script shebang: %.*s", (int)(comma - at), at);
-                break;
-            }
-            *flags |= flag;
-            at = comma + 1;
-        }
-    }
-    conf_line_deinit(&line);
-    return error->len == 0;
 }
 
 /* --- the cache --- */
@@ -131,7 +87,7 @@ struct eval_script *eval_load(struct eval *e, struct slice text, bool keep, stru
     struct eval_script *s = map_get(&e->scripts, (struct slice){digest, SHA1_HEX_CHARS});
     uint64_t hash = hash_slice(&e->runner->parts.keyspace->secret, text);
     if (s == NULL) {
-        if (!read_shebang(text, &flags, &shebang, error)) return NULL;
+        if (!first_line_of_script(text, &flags, &shebang, error)) return NULL;
         struct vm *vm = vm_for(e);
         struct compiling c = {.text = {text.ptr + shebang, text.len - shebang}};
         bool compiled = vm && lua_cpcall(vm->L, compile, &c) == 0;
@@ -242,7 +198,7 @@ uint64_t eval_command_flags(struct eval *e, const struct call *call) {
     const struct eval_script *s = find(e, call);
     if (s)
         flags = s->flags;
-    else if (by_text(call) && !read_shebang(call->argv[1], &flags, &len, &ignored))
+    else if (by_text(call) && !first_line_of_script(call->argv[1], &flags, &len, &ignored))
         flags = SCRIPT_UNDECLARED; /* the command itself reports the error */
     buf_deinit(&ignored);
     return script_command_flags(call->spec->flags, flags);

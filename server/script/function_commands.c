@@ -3,6 +3,7 @@
 #include "common/kernels/glob.h"
 #include "common/resp/resp_pairs.h"
 #include "server/commands/support/help.h"
+#include "server/commands/support/keywords.h"
 #include "server/script/function_dump.h"
 #include "server/script/functions.h"
 
@@ -153,34 +154,35 @@ static void write_library(struct resp_writer *w, const struct library *l, bool c
     resp_pair_slice(w, "library_code", l->text);
 }
 
-static void cmd_list(struct call *call) {
-    const struct function_set *set = functions_current(call->module);
-    struct slice pattern = {0}, name;
-    bool code = false;
-    for (int i = 2; i < call->argc; i++) {
-        if (!code && slice_is(call->argv[i], "withcode")) {
-            code = true;
-        } else if (pattern.ptr == NULL && slice_is(call->argv[i], "libraryname")) {
-            if (i + 1 == call->argc) {
-                resp_error(call->reply, "ERR library name argument was not given");
-                return;
-            }
-            pattern = call->argv[++i];
-        } else {
-            resp_errorf(call->reply, "ERR Unknown argument %.*s", slice_shown(call->argv[i]),
-                        call->argv[i].ptr);
-            return;
-        }
-    }
-    struct resp_deferred head = resp_deferred(call->reply);
-    size_t count = 0;
+static void write_libraries(struct resp_writer *w, const struct function_set *set, struct slice pattern,
+                            bool code) {
+    struct resp_deferred header = resp_deferred(w);
+    struct slice name;
     void *library;
+    size_t count = 0;
     for (size_t cursor = 0; map_next(&set->libraries, &cursor, &name, &library);) {
-        if (pattern.ptr && !glob_match(pattern.ptr, pattern.len, name.ptr, name.len, true)) continue;
-        write_library(call->reply, library, code);
+        if (!glob_match(pattern.ptr, pattern.len, name.ptr, name.len, true)) continue;
+        write_library(w, library, code);
         count++;
     }
-    resp_deferred_fill(call->reply, head, RESP_ARRAY, count);
+    resp_deferred_fill(w, header, RESP_ARRAY, count);
+}
+
+static void cmd_list(struct call *call) {
+    enum { CODE, PATTERN, ROWS };
+    static const struct keyword table[] = {[CODE] = {"withcode", .groups = 1 << CODE},
+                                           [PATTERN] = {"libraryname", true, .groups = 1 << PATTERN}};
+    int64_t found[ROWS] = {0};
+    int at = 2;
+    if (!keywords_read(call, &at, table, ROWS, found)) return;
+    if (at == call->argc)
+        write_libraries(call->reply, functions_current(call->module),
+                        found[PATTERN] ? call->argv[found[PATTERN]] : SLICE("*"), found[CODE]);
+    else if (!found[PATTERN] && slice_is(call->argv[at], table[PATTERN].word))
+        resp_error(call->reply, "ERR library name argument was not given");
+    else
+        resp_errorf(call->reply, "ERR Unknown argument %.*s", slice_shown(call->argv[at]),
+                    call->argv[at].ptr);
 }
 
 static void write_running(struct resp_writer *w, const struct runner *r) {

@@ -5,7 +5,7 @@
  * than its functions see later, so its environment is switched between two tables. */
 #include "server/script/functions.h"
 #include "common/base/mem.h"
-#include "common/conf/conf_words.h"
+#include "server/script/first_line.h"
 #include "server/script/function_dump.h"
 #include "server/script/lib/libraries.h"
 #include "server/script/lua/failure.h"
@@ -14,17 +14,7 @@
 #include "server/script/run/lib_redis.h"
 #include <ctype.h>
 
-#define ERR_NAME                                                                                             \
-    "Library names can only contain letters, numbers, or underscores(_) and must be at least one character " \
-    "long"
-
 /* --- names --- */
-
-static bool is_name(struct slice name) {
-    for (size_t i = 0; i < name.len; i++)
-        if (!isalnum((unsigned char)name.ptr[i]) && name.ptr[i] != '_') return false;
-    return name.len > 0;
-}
 
 /* Function names are case-insensitive; library names are not. */
 static void lower(struct slice name, struct buf *out) {
@@ -201,141 +191,109 @@ static struct vm *vm_for(struct functions *f) {
 
 /* --- redis.register_function --- */
 
-struct registration {
-    const char *name, *description; /* on the stack */
-    size_t name_len;
-    int callback; /* its stack index */
-    uint32_t flags;
+#define REGISTER "redis.register_function"
+
+/* Each parameter has a fixed place on the stack. Positional arguments are there already, and a table of named
+ * ones is spread over these places. */
+enum { AT_NAME = 1, AT_CALLBACK, AT_DESCRIPTION, AT_FLAGS, AT_TABLE };
+
+static const struct {
+    const char *key;
+    int type;
+    const char *if_mistyped;
+    const char *if_missing[2]; /* in a call with one argument, and with two; NULL: it is optional */
+} parameters[AT_TABLE] = {
+    [AT_NAME] = {"function_name",
+                 LUA_TSTRING,
+                 "function_name argument given to " REGISTER " must be a string",
+                 {REGISTER " must get a function name argument",
+                  "first argument to " REGISTER " must be a string"}},
+    [AT_CALLBACK] = {"callback",
+                     LUA_TFUNCTION,
+                     "callback argument given to " REGISTER " must be a function",
+                     {REGISTER " must get a callback argument",
+                      "second argument to " REGISTER " must be a function"}},
+    [AT_DESCRIPTION] = {"description", LUA_TSTRING,
+                        .if_mistyped = "description argument given to " REGISTER " must be a string"},
+    [AT_FLAGS] = {"flags", LUA_TTABLE,
+                  .if_mistyped =
+                      "flags argument to " REGISTER " must be a table representing function flags"},
 };
 
-static uint32_t take_flags(lua_State *L, int index) {
+static void require(lua_State *L, bool is_met, const char *error) {
+    if (!is_met) vm_error(L, error);
+}
+
+/* Empty for a value that is no string. */
+static struct slice string_at(lua_State *L, int index) {
+    struct slice text = SLICE("");
+    if (lua_type(L, index) == LUA_TSTRING) text.ptr = lua_tolstring(L, index, &text.len);
+    return text;
+}
+
+/* Moves the value on top of the stack to the place of the key below it. A list of flags becomes a number. */
+static void move_to_place(lua_State *L) {
+    int at = AT_NAME;
+    while (strcasecmp(string_at(L, -2).ptr, parameters[at].key) != 0)
+        require(L, ++at < AT_TABLE,
+                lua_type(L, -2) == LUA_TSTRING ? "unknown argument given to " REGISTER
+                                               : "named argument key given to " REGISTER " is not a string");
+    require(L, lua_type(L, -1) == parameters[at].type, parameters[at].if_mistyped);
+    lua_replace(L, at);
+    if (at != AT_FLAGS) return;
     uint32_t flags = 0;
-    for (int i = 1;; i++) {
-        lua_rawgeti(L, index, i);
-        if (lua_isnil(L, -1)) break;
-        struct slice word = {0};
-        if (lua_type(L, -1) == LUA_TSTRING) word.ptr = lua_tolstring(L, -1, &word.len);
-        uint32_t flag = word.ptr ? script_flag_named(word) : 0;
-        if (flag == 0) vm_error(L, "unknown flag given");
+    for (int i = 1; lua_rawgeti(L, at, i), !lua_isnil(L, -1); i++) {
+        uint32_t flag = script_flag_named(string_at(L, -1));
+        require(L, flag != 0, "unknown flag given");
         flags |= flag;
         lua_pop(L, 1);
+        vm_tick(L);
     }
     lua_pop(L, 1);
-    return flags;
-}
-
-/* register_function{function_name=, callback=, description=, flags=} */
-static void take_named(lua_State *L, struct registration *r) {
-    for (lua_pushnil(L); lua_next(L, 1);) {
-        if (lua_type(L, -2) != LUA_TSTRING)
-            vm_error(L, "named argument key given to redis.register_function is not a string");
-        const char *key = lua_tostring(L, -2);
-        if (strcasecmp(key, "function_name") == 0) {
-            if (lua_type(L, -1) != LUA_TSTRING)
-                vm_error(L, "function_name argument given to redis.register_function must be a string");
-            r->name = lua_tolstring(L, -1, &r->name_len);
-        } else if (strcasecmp(key, "description") == 0) {
-            if (lua_type(L, -1) != LUA_TSTRING)
-                vm_error(L, "description argument given to redis.register_function must be a string");
-            r->description = lua_tostring(L, -1);
-        } else if (strcasecmp(key, "callback") == 0) {
-            if (!lua_isfunction(L, -1))
-                vm_error(L, "callback argument given to redis.register_function must be a function");
-            lua_pushvalue(L, -1);
-            lua_replace(L, 2);
-            r->callback = 2;
-        } else if (strcasecmp(key, "flags") == 0) {
-            if (!lua_istable(L, -1))
-                vm_error(
-                    L,
-                    "flags argument to redis.register_function must be a table representing function flags");
-            r->flags = take_flags(L, lua_gettop(L));
-        } else {
-            vm_error(L, "unknown argument given to redis.register_function");
-        }
-        lua_pop(L, 1); /* the table keeps the strings alive */
-    }
-    if (r->name == NULL) vm_error(L, "redis.register_function must get a function name argument");
-    if (r->callback == 0) vm_error(L, "redis.register_function must get a callback argument");
-}
-
-static void take_arguments(lua_State *L, struct registration *r) {
-    int count = lua_gettop(L);
-    if (count < 1 || count > 2) vm_error(L, "wrong number of arguments to redis.register_function");
-    if (count == 1) {
-        if (!lua_istable(L, 1))
-            vm_error(L,
-                     "calling redis.register_function with a single argument is only applicable to Lua table "
-                     "(representing named arguments).");
-        lua_settop(L, 2);
-        take_named(L, r);
-        return;
-    }
-    if (lua_type(L, 1) != LUA_TSTRING)
-        vm_error(L, "first argument to redis.register_function must be a string");
-    if (!lua_isfunction(L, 2)) vm_error(L, "second argument to redis.register_function must be a function");
-    r->name = lua_tolstring(L, 1, &r->name_len);
-    r->callback = 2;
+    lua_pushinteger(L, flags);
+    lua_replace(L, at);
 }
 
 static int register_function(lua_State *L) {
     struct functions *f = vm_of(L)->extra;
-    struct library *l = f->loading;
-    struct registration r = {0};
-    if (l == NULL) return vm_error(L, "redis.register_function can only be called on FUNCTION LOAD command");
-    take_arguments(L, &r);
-    struct slice name = {r.name, r.name_len};
-    if (!is_name(name)) return vm_error(L, ERR_NAME);
-    if (find_named(&f->registered, name)) return vm_error(L, "Function already exists in the library");
-    lua_pushvalue(L, r.callback);
+    int given = lua_gettop(L);
+    require(L, f->loading != NULL, REGISTER " can only be called on FUNCTION LOAD command");
+    if (given == 1) {
+        require(L, lua_istable(L, 1),
+                "calling " REGISTER
+                " with a single argument is only applicable to Lua table (representing named arguments).");
+        while (lua_gettop(L) < AT_TABLE) {
+            lua_pushnil(L);
+            lua_insert(L, 1);
+        }
+        for (lua_pushnil(L); lua_next(L, AT_TABLE);)
+            move_to_place(L);
+    } else if (given != 2) {
+        return vm_error(L, "wrong number of arguments to " REGISTER);
+    }
+    for (int at = AT_NAME; at <= AT_CALLBACK; at++)
+        require(L, lua_type(L, at) == parameters[at].type, parameters[at].if_missing[given - 1]);
+    struct slice name = string_at(L, AT_NAME);
+    require(L, script_is_name(name), ERR_NAME);
+    require(L, !find_named(&f->registered, name), "Function already exists in the library");
+
+    lua_pushvalue(L, AT_CALLBACK);
     int reference = luaL_ref(L, LUA_REGISTRYINDEX); /* the last step that can raise an error */
-    struct function *fn = mem_zalloc(sizeof(*fn));
-    fn->library = l;
-    fn->name = mem_strndup(name.ptr, name.len);
-    fn->description = r.description ? mem_strdup(r.description) : NULL;
-    fn->flags = r.flags;
-    fn->reference = reference;
-    list_append(&l->functions, &fn->link);
-    l->function_count++;
+    const char *description = lua_tostring(L, AT_DESCRIPTION);
+    struct function *fn = mem_alloc(sizeof(*fn));
+    *fn = (struct function){.library = f->loading,
+                            .name = mem_strndup(name.ptr, name.len),
+                            .description = description ? mem_strdup(description) : NULL,
+                            .flags = (uint32_t)lua_tointeger(L, AT_FLAGS),
+                            .reference = reference};
+    list_init(&fn->link);
+    list_append(&f->loading->functions, &fn->link);
+    f->loading->function_count++;
     put_named(&f->registered, name, fn);
     return 0;
 }
 
 /* --- compiling a library --- */
-
-/* Parses "#!lua name=mylib" into the name and the length of the line. */
-static bool read_first_line(struct slice text, struct buf *name, size_t *len, struct buf *error) {
-    struct conf_line line;
-    if (text.len < 2 || memcmp(text.ptr, "#!", 2) != 0) {
-        buf_append_str(error, "Missing library metadata");
-        return false;
-    }
-    const char *end = memchr(text.ptr, '\n', text.len);
-    *len = end ? (size_t)(end - text.ptr) : 0;
-    if (end == NULL || !conf_line_split((struct slice){text.ptr, *len}, &line)) {
-        buf_append_str(error, "Invalid library metadata");
-        return false;
-    }
-    struct slice engine = {line.word[0].ptr + 2, line.word[0].len - 2};
-    bool named = false;
-    for (int i = 1; i < line.count && error->len == 0; i++) {
-        struct slice word = line.word[i];
-        if (word.len < 5 || strncasecmp(word.ptr, "name=", 5) != 0) {
-            buf_printf(error, "Invalid metadata value given: %.*s", slice_shown(word), word.ptr);
-        } else if (named) {
-            buf_append_str(error, "Invalid metadata value, name argument was given multiple times");
-        } else {
-            buf_append(name, word.ptr + 5, word.len - 5);
-            named = true;
-        }
-    }
-    if (error->len == 0 && !named) buf_append_str(error, "Library name was not given");
-    if (error->len == 0 && !is_name(buf_slice(name))) buf_append_str(error, ERR_NAME);
-    if (error->len == 0 && !slice_is(engine, "lua"))
-        buf_printf(error, "Engine '%.*s' not found", slice_shown(engine), engine.ptr);
-    conf_line_deinit(&line);
-    return error->len == 0;
-}
 
 static int load_chunk(lua_State *L) {
     const struct slice *code = lua_touserdata(L, 1);
@@ -365,7 +323,7 @@ static struct library *compile_library(struct functions *f, struct slice text, s
     size_t first_line;
     struct library *l = NULL;
     struct vm *vm = NULL;
-    if (read_first_line(text, &name, &first_line, error) && (vm = vm_for(f)) == NULL)
+    if (first_line_of_library(text, &name, &first_line, error) && (vm = vm_for(f)) == NULL)
         buf_append_str(error, "not enough memory");
     if (vm) {
         lua_State *L = vm->L;
@@ -438,7 +396,7 @@ bool functions_load(struct functions *f, struct slice text, bool replace, struct
     struct buf own_name = {0};
     size_t len;
     struct library *before = NULL, *l = NULL;
-    if (read_first_line(text, &own_name, &len, error)) {
+    if (first_line_of_library(text, &own_name, &len, error)) {
         before = map_get(&set->libraries, buf_slice(&own_name));
         if (before && !replace)
             buf_printf(error, "Library '%s' already exists", buf_cstr(&own_name));

@@ -6,7 +6,8 @@
 #include "server/keyspace/request/unit.h"
 #include "server/script/run/convert.h"
 #include "server/script/run/run.h"
-#include <stdio.h>
+#include <limits.h>
+#include <math.h>
 
 #define LOG_BYTES_MAX 1024 /* the log cuts longer lines */
 
@@ -68,20 +69,39 @@ static int redis_status_reply(lua_State *L) {
 
 /* --- settings of the running script --- */
 
+/* The signatures of the functions whose first argument selects one of a few numbered choices. */
+enum choice { CHOICE_PROTOCOL, CHOICE_ROUTE, CHOICE_LEVEL };
+static const struct signature {
+    int args_min, args_max, lowest, highest;
+    const char *if_miscounted, *if_outside;
+    const char *if_no_number; /* NULL: such a value counts as 0 */
+} signatures[] = {
+    [CHOICE_PROTOCOL] = {1, 1, 2, 3, "redis.setresp() requires one argument.", "RESP version must be 2 or 3.",
+                         NULL},
+    [CHOICE_ROUTE] = {1, 1, 0, REPL_TO_FILE | REPL_TO_REPLICAS, "redis.set_repl() requires two arguments.",
+                      "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.", NULL},
+    [CHOICE_LEVEL] = {2, INT_MAX, LOG_LEVEL_DEBUG, LOG_LEVEL_WARNING,
+                      "redis.log() requires two arguments or more.", "Invalid debug level.",
+                      "First argument must be a number (log level)."},
+};
+
+/* Returns the first argument without its fraction, or raises an error. */
+static int chosen(lua_State *L, enum choice choice) {
+    const struct signature *s = &signatures[choice];
+    if (lua_gettop(L) < s->args_min || lua_gettop(L) > s->args_max) return vm_error(L, s->if_miscounted);
+    if (s->if_no_number && !lua_isnumber(L, 1)) return vm_error(L, s->if_no_number);
+    lua_Number n = trunc(lua_tonumber(L, 1));
+    return n >= s->lowest && n <= s->highest ? (int)n : vm_error(L, s->if_outside);
+}
+
 static int redis_setresp(lua_State *L) {
-    if (lua_gettop(L) != 1) return vm_error(L, "redis.setresp() requires one argument.");
-    int proto = (int)lua_tonumber(L, 1);
-    if (proto != 2 && proto != 3) return vm_error(L, "RESP version must be 2 or 3.");
-    runner_of(L)->session.reply.proto = (uint8_t)proto;
+    runner_of(L)->session.reply.proto = (uint8_t)chosen(L, CHOICE_PROTOCOL);
     return 0;
 }
 
 static int redis_set_repl(lua_State *L) {
-    if (lua_gettop(L) != 1) return vm_error(L, "redis.set_repl() requires two arguments.");
-    int to = (int)lua_tonumber(L, 1);
-    if (to & ~(REPL_TO_FILE | REPL_TO_REPLICAS))
-        return vm_error(L, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
-    unit_route(runner_of(L)->parts.keyspace, to & REPL_TO_FILE, to & REPL_TO_REPLICAS);
+    int route = chosen(L, CHOICE_ROUTE);
+    unit_route(runner_of(L)->parts.keyspace, route & REPL_TO_FILE, route & REPL_TO_REPLICAS);
     return 0;
 }
 
@@ -117,21 +137,15 @@ static int redis_sha1hex(lua_State *L) {
 }
 
 static int redis_log(lua_State *L) {
-    int count = lua_gettop(L);
-    if (count < 2) return vm_error(L, "redis.log() requires two arguments or more.");
-    if (!lua_isnumber(L, 1)) return vm_error(L, "First argument must be a number (log level).");
-    int level = (int)lua_tonumber(L, 1);
-    if (level < LOG_LEVEL_DEBUG || level > LOG_LEVEL_WARNING) return vm_error(L, "Invalid debug level.");
-    struct logger *log = runner_of(L)->parts.log;
-    if ((int)log->level > level) return 0;
-    char line[LOG_BYTES_MAX] = "";
-    for (int i = 2, len = 0; i <= count && len < LOG_BYTES_MAX; i++) {
-        const char *text = lua_tostring(L, i);
-        if (text)
-            len += snprintf(line + len, sizeof(line) - (size_t)len, "%s%.*s", i > 2 ? " " : "", LOG_BYTES_MAX,
-                            text);
+    enum log_level level = (enum log_level)chosen(L, CHOICE_LEVEL);
+    char line[LOG_BYTES_MAX] = "", *end = line, *limit = line + sizeof(line);
+    for (int arg = 2; !lua_isnone(L, arg) && end < limit; arg++) {
+        if (!lua_isstring(L, arg)) continue;
+        if (arg > 2) *end++ = ' ';
+        const char *text = lua_tostring(L, arg);
+        end = mempcpy(end, text, strnlen(text, (size_t)(limit - end)));
     }
-    log_at(log, (enum log_level)level, "%s", line);
+    log_at(runner_of(L)->parts.log, level, "%.*s", (int)(end - line), line);
     return 0;
 }
 
