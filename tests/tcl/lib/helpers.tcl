@@ -50,12 +50,8 @@ proc config_set {name value {options {}}} {
     r config set $name $value
 }
 
-# Sets an option and answers what it was.
-proc config_get_set {name value {options {}}} {
-    set before [lindex [r config get $name] 1]
-    config_set $name $value $options
-    return $before
-}
+# Sets an option, and returns its previous value.
+proc config_get_set {name value} { try { lindex [r config get $name] end } finally { config_set $name $value } }
 
 # ---- digests
 
@@ -153,29 +149,16 @@ proc randomRange {low high} { expr {$low + [randomInt [expr {$high - $low}]]} }
 # Runs one of several bodies.
 proc randpath {args} { uplevel 1 [lindex $args [randomInt [llength $args]]] }
 
-# A string of low to high characters: binary has all bytes, alpha letters, digits and some more, compr few distinct ones,
-# simplealpha letters and digits alone.
-proc randstring {low high {type binary}} {
-    switch -- $type {
-        binary { set first 0; set last 255 }
-        alpha { set first 48; set last 122 }
-        compr { set first 48; set last 52 }
-        simplealpha {
-            set from ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789
-            set out ""
-            for {set i [randomRange $low [expr {$high + 1}]]} {$i > 0} {incr i -1} { append out [string index $from [randomInt 62]] }
-            return $out
-        }
-        default { error "randstring: unknown type $type" }
-    }
-    set out ""
-    for {set i [randomRange $low [expr {$high + 1}]]} {$i > 0} {incr i -1} {
-        set code [randomRange $first [expr {$last + 1}]]
-        # a backslash would mean something where the text is evaluated
-        if {$type eq "alpha" && $code == 92} { set code 90 }
-        append out [format %c $code]
-    }
-    return $out
+# The characters of each kind of random string: the bytes that match its pattern.
+set ::alphabets [apply {patterns {
+    for {set code 0} {$code < 256} {incr code} { append bytes [format %c $code] }
+    dict map {kind pattern} $patterns { regexp -all -inline $pattern $bytes }
+}} {binary . alpha {(?!\\)[0-z]} simplealpha {[0-9A-Za-z]} compr {[0-4]}}]
+
+proc randstring {shortest longest {kind binary}} {
+    set alphabet [dict get $::alphabets $kind]
+    set sizes [lrepeat [randomRange $shortest [incr longest]] [llength $alphabet]]
+    join [lmap size $sizes { lindex $alphabet [expr {int(rand() * $size)}] }] ""
 }
 
 # A value near a power of two, in magnitude or in length, because encodings change there. Small ones repeat often.
@@ -372,18 +355,15 @@ proc read_from_replication_stream {fd} {
     read_command $fd $head
 }
 
-proc assert_replication_stream {fd patterns} {
-    set errors 0
-    set seen {}
-    foreach pattern $patterns {
-        while 1 {
-            set words [read_from_replication_stream $fd]
-            if {$words ne "ping" && [lindex $words 0] ne "replconf"} break
-        }
-        lappend seen $words
-        if {![string match $pattern $words]} { incr errors }
+# Each command must match the glob pattern at its position.
+proc assert_commands_match {source patterns seen} {
+    if {0 in [lmap pattern $patterns words $seen { string match $pattern $words }]} {
+        fail "$source holds\n    [join $seen "\n    "]\nexpected\n    [join $patterns "\n    "]"
     }
-    if {$errors} { fail "the replication stream is\n    [join $seen "\n    "]\nexpected\n    [join $patterns "\n    "]" }
+}
+
+proc assert_replication_stream {fd patterns} {
+    assert_commands_match "the stream" $patterns [lmap _ $patterns { read_from_replication_stream $fd }]
 }
 
 proc close_replication_stream {fd} { close $fd }
@@ -398,11 +378,7 @@ proc assert_aof_content {path patterns} {
         if {[string index $head 0] eq "*"} { lappend seen [read_command $fd $head] }
     }
     close $fd
-    foreach pattern $patterns words $seen {
-        if {![string match $pattern $words]} {
-            fail "the file holds\n    [join $seen "\n    "]\nexpected\n    [join $patterns "\n    "]"
-        }
-    }
+    assert_commands_match "the file" $patterns $seen
 }
 
 # ---- programs beside the server

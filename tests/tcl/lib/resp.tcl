@@ -69,13 +69,9 @@ proc redis {{host 127.0.0.1} {port 6379} {deferred 0} {tls 0} {tls_options {}} {
     return ::resp::client_$id
 }
 
-# The bytes of one command; args are its words.
+# A request as RESP: its lines, each with a line end.
 proc format_command {args} {
-    set out "*[llength $args]\r\n"
-    foreach word $args {
-        append out "\$[string length $word]\r\n$word\r\n"
-    }
-    return $out
+    join [list *[llength $args] {*}[lmap word $args { string cat $ [string length $word] \r\n $word }] ""] \r\n
 }
 
 proc resp::open_channel {id} {

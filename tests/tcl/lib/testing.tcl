@@ -255,11 +255,7 @@ proc assert_encoding {encoding key} {
     if {![string match $encoding $have]} { assertion_failed "Expected $key to be encoded as $encoding, it is $have" "" }
 }
 
-# Refcounts are Redis's own business; a server that answers 1 for everything, or nothing useful, has its own memory model.
-proc assert_refcount {count key} {
-    if {[lsearch $testing::tags needs:debug] >= 0 && "needs:debug" in $::denytags} { return }
-    assert_equal $count [r object refcount $key] "refcount of $key"
-}
+proc assert_refcount {count key} { assert_equal $count [r object refcount $key] "refcount of $key" }
 
 proc assert_refcount_morethan {key count} { assert_morethan [r object refcount $key] $count "refcount of $key" }
 
