@@ -345,18 +345,27 @@ bool check_rdb_is_one(const char *path) {
     return is;
 }
 
-/* Returns the descriptor of a nameless file with what is in the envelope, or -1 after printing why not. */
-static int decompress(struct rdb_envelope *e) {
+static bool has_header(struct slice bytes) {
+    struct rdb_in in;
+    int version, stated;
+    rdb_in_init(&in, bytes, 0);
+    return rdb_get_header(&in, &version, &stated);
+}
+
+/* Returns the descriptor of a nameless file with what is in the envelope, or -1 after printing why not. A
+ * wrong header ends the check, so *size then shrinks to the first piece. */
+static int decompress(struct rdb_envelope *e, size_t *size) {
     char path[4200], piece[1 << 16];
     uint64_t ignored = 0;
     const char *folder = getenv("TMPDIR");
     snprintf(path, sizeof(path), "%.4000s/torc-check-XXXXXX", folder ? folder : "/var/tmp");
     int fd = mkostemp(path, O_CLOEXEC);
     bool ok = fd >= 0 && unlink(path) == 0;
-    for (size_t left = (size_t)e->size, len; ok && left; left -= len) {
-        len = left < sizeof(piece) ? left : sizeof(piece);
+    for (size_t done = 0, len; ok && done < *size; done += len) {
+        len = *size - done < sizeof(piece) ? *size - done : sizeof(piece);
         errno = EIO;
         ok = rdb_envelope_read(e, piece, len) && write_all(fd, piece, len, &ignored);
+        if (ok && done == 0 && !has_header((struct slice){piece, len})) *size = len;
     }
     if (ok) return fd;
     printf("It cannot be decompressed into %s: %s. TMPDIR chooses the folder.\n", path, strerror(errno));
@@ -377,7 +386,7 @@ static bool map(struct scan *s) {
         const char *error = s->envelope->error;
         if (error[0]) printf("--- RDB ERROR DETECTED ---\n%s: %s\n", s->path, error);
         s->damaged += error[0] != 0;
-        int plain = error[0] && s->size == 0 ? -1 : decompress(s->envelope);
+        int plain = error[0] && s->size == 0 ? -1 : decompress(s->envelope, &s->size);
         close(fd);
         if ((fd = plain) < 0) return false;
     }

@@ -1,5 +1,6 @@
 """The files, payloads and streams of Redis 8.10, Valkey 9.2 and later servers, as encoder.py writes them."""
 import random
+import subprocess
 
 import pytest
 
@@ -141,6 +142,12 @@ def test_damaged_envelope(sandbox, codec):
             assert words in said
     check(sandbox, "--fix", path)
     assert server_with(sandbox, path).start().run("KEYS", "*") == ["text"]
+
+
+def test_envelope_without_a_snapshot_is_not_unpacked(sandbox):
+    path = file_of(sandbox, envelope("zstd", bytes(8 << 20)))
+    done = subprocess.run(["prlimit", "--fsize=1000000", sandbox.program("torc-check"), path], capture_output=True, text=True, check=False)
+    assert done.returncode == 1 and "Wrong signature" in done.stdout
 
 
 def test_compressed_snapshot_becomes_a_base_that_commands_can_follow(sandbox):
