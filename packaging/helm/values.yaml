@@ -37,7 +37,7 @@ patienceSeconds: 600  # how long the chart's Jobs wait for one step, such as the
 # `options` are those of each program's configuration file. A list gives several lines. Put a line with # in quotes, or YAML
 # reads the rest as a comment: user: ["app on #<SHA-256 of its password> ~* +@all"]
 server:
-  options: {appendonly: "yes", maxmemory: 1gb}
+  options: {appendonly: "yes", maxmemory: 1gb}  # the memory limit needs 1.15 times as much, plus 32Mi
   resources: {requests: {cpu: 500m, memory: 1536Mi}, limits: {memory: 1536Mi}}
   storage: {size: 10Gi, className: ""}  # Kubernetes refuses to change these later
   # With the option maxdisk, values that do not fit into memory go to `storage`, or to this volume if there is one. It needs no

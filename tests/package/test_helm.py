@@ -147,6 +147,34 @@ def test_wrong_values_are_refused(tools, tmp_path, values, message):
     assert done.returncode and message in done.stdout
 
 
+def claim(size):
+    return {"ephemeral": {"volumeClaimTemplate": {"spec": {"resources": {"requests": {"storage": size}}}}}}
+
+
+MANUALS_SERVERS = [yaml.safe_load(text) for text in re.findall("`server: ({.*?})`", (ROOT / "docs/operations/kubernetes.md").read_text())]
+
+
+@pytest.mark.parametrize("server, advice", [
+    *((server, None) for server in MANUALS_SERVERS),
+    ({"options": {"maxmemory": "8gb"}}, "limits.memory to at least 9453Mi, or server.options.maxmemory to at most 1307mb"),
+    ({"options": {"maxmemory": "8gb"}, "resources": {"limits": {"memory": "9453Mi"}}}, None),
+    ({"options": {"maxmemory": "8gb"}, "resources": {"limits": None}}, None),
+    ({"options": {"maxmemory": "1307mb"}}, None), ({"options": {"maxmemory": ["1mb", "1308MB"]}}, "1307mb"),
+    ({"options": {"maxmemory": 8 << 30}, "resources": {"limits": {"memory": "1.5Gi"}}}, "1307mb"),
+    ({"resources": {"limits": {"memory": 10**9}}}, "801mb"), ({"options": {"maxmemory": "1xb"}}, None), ({"options": None}, None),
+    ({"options": {"maxdisk": "100gb"}}, "storage.size to at least 204800Mi, or server.options.maxdisk to at most 5120mb"),
+    ({"options": {"maxdisk": "100gb"}, "diskVolume": {"emptyDir": {}}}, None),
+    ({"options": {"maxdisk": "100gb"}, "diskVolume": {"hostPath": {"path": "/ssd"}}}, None),
+    ({"options": {"maxdisk": "100gb"}, "diskVolume": {"emptyDir": {"sizeLimit": "100G"}}}, "sizeLimit to at least 102400Mi"),
+    ({"options": {"maxdisk": "100gb"}, "diskVolume": claim("100Gi")}, None),
+    ({"options": {"maxdisk": "100gb"}, "diskVolume": claim("99Gi")}, "requests.storage to at least 102400Mi"),
+    ({"options": {"maxdisk": "1gb"}, "diskVolume": {"emptyDir": {"medium": "Memory"}}}, "Remove server.diskVolume.emptyDir.medium")])
+def test_values_beyond_their_limits_are_warned_of(tools, tmp_path, server, advice):
+    done = render(tools, tmp_path, server=server)
+    warnings = re.findall("^# WARNING: .*", done.stdout, re.MULTILINE)
+    assert objects(done) and len(warnings) == bool(advice) and all(advice in warning for warning in warnings)
+
+
 USUAL = {"nameOverride": "cache", "commonLabels": {"team": "a"}, "commonAnnotations": {"note": "b"}, "podLabels": {"tier": "c"},
          "priorityClassName": "high", "jobs": {"priorityClassName": "low", "podLabels": {"tier": "d"}}, "imagePullPolicy": "Always",
          "imagePullSecrets": [{"name": "own"}], "global": {"imagePullSecrets": ["shared"]}, "serviceAccountName": "account",

@@ -7,6 +7,7 @@
 {{- if has (len $zones) (list 1 2) }}{{ fail "zones needs three names or none: a majority of the sentinels must outlive each zone" }}{{ end }}
 {{- if and (eq .Values.acksZone "other") (not (and $zones .Values.acks)) }}{{ fail "acksZone: other needs zones, and acks above 0" }}{{ end }}
 {{- $name := include "torc.name" (dict "root" $) }}
+{{- include "torc.warnings" $ | replace "\n" "\n# " }}{{/* `helm template` shows no notes */}}
 apiVersion: v1
 kind: Service
 metadata:
