@@ -25,6 +25,7 @@ void io_shm_confirm(struct io_stream *s, bool accepted);
 bool io_shm_is_ready(const struct io_stream *s);
 void io_shm_switch(struct io_stream *s);
 
+unsigned io_shm_links(const struct io *io);   /* streams that have rings, or have offered them */
 unsigned io_shm_streams(const struct io *io); /* that have switched */
 /* Whether the loop has so few links that a less important stream may get one. */
 bool io_shm_has_few_links(const struct io *io);

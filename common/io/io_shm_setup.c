@@ -13,6 +13,7 @@
 #include "common/base/panic.h"
 #include "common/io/io_shm_int.h"
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -23,6 +24,10 @@
 #include <unistd.h>
 
 #define UNMAPPED_UID 65534 /* stands for every user from outside our user namespace */
+
+/* Memory that shrinks would end each process that maps it. A peer's may lack the seals, as that of 0.4.0
+ * does. */
+#define SEALS (F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL)
 
 /* The descriptors that a side passes, together with its slot. The client passes no rings. */
 enum { FD_EVENT, FD_DOORBELL, FD_RINGS, FD_COUNT };
@@ -37,8 +42,8 @@ static void close_if_open(int fd) {
 static int create_memory(size_t bytes) {
     struct rlimit limit;
     if (getrlimit(RLIMIT_FSIZE, &limit) || limit.rlim_cur < bytes) return -1;
-    int fd = memfd_create("torc", MFD_CLOEXEC);
-    if (fd < 0 || ftruncate(fd, (off_t)bytes) == 0) return fd;
+    int fd = memfd_create("torc", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    if (fd < 0 || (ftruncate(fd, (off_t)bytes) == 0 && fcntl(fd, F_ADD_SEALS, SEALS) == 0)) return fd;
     close(fd);
     return -1;
 }
@@ -114,13 +119,17 @@ void io_shm_drop(struct io *io, struct shm_link *link) {
     mem_free_sized(link, sizeof *link);
 }
 
+unsigned io_shm_links(const struct io *io) {
+    return io->shm ? io->shm->link_count : 0;
+}
+
 bool io_shm_has_few_links(const struct io *io) {
-    return io->shm == NULL || io->shm->link_count < SHM_SLOTS / 4;
+    return io_shm_links(io) < SHM_SLOTS / 4;
 }
 
 /* Two for each link, and two for the doorbell. */
 unsigned io_shm_descriptors(const struct io *io, unsigned more) {
-    return io->shm || more ? 2 * ((io->shm ? io->shm->link_count : 0) + more + 1) : 0;
+    return io->shm || more ? 2 * (io_shm_links(io) + more + 1) : 0;
 }
 
 /* --- the Unix socket --- */
