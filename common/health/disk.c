@@ -59,6 +59,13 @@ void disk_find_problems(struct slice info, const char *title, const char *group,
     } else {
         find_unmovable(info, title, group, out);
     }
+    if (info_text_int(info, "disk_in_memory")) {
+        findings_add(out, FINDING_NOTICE, group,
+                     "%s keeps its cold values on a tmpfs or ramfs, so they fill its machine's memory.",
+                     title);
+        findings_fix(out, "Set its disk-dir to a folder on a disk, and restart it.");
+        findings_fix_with_file(out, "Set 'disk-dir' to a folder on a disk" FIX_THEN_APPLY);
+    }
     if (shortfall) {
         findings_add(out, FINDING_NOTICE, group,
                      "%s has a maxdisk that exceeds the room in its file system by %lld MB, so writes will "

@@ -138,7 +138,7 @@ static int64_t real_free_bytes(struct io *io, int fd) {
 
 static bool real_is_memory(struct io *io, int fd) {
     struct statfs fs;
-    return fstatfs(fd, &fs) == 0 && fs.f_type == TMPFS_MAGIC;
+    return fstatfs(fd, &fs) == 0 && (fs.f_type == TMPFS_MAGIC || fs.f_type == RAMFS_MAGIC);
 }
 
 /* Linux tells it since 6.1. */

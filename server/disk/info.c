@@ -9,7 +9,7 @@ struct report {
     uint64_t maxdisk, capacity, used_bytes, room_bytes, file_bytes, buffer_bytes, shortfall_bytes,
         unmovable_bytes;
     const char *status;
-    bool is_direct, makes_room, halts_loading;
+    bool is_direct, is_in_memory, makes_room, halts_loading;
     struct cold_totals cold;
     uint64_t damaged;
     struct disk_stats stats;
@@ -24,6 +24,7 @@ static const struct info_field fields[] = {
     FIELD("disk_makes_room", INFO_BOOL, makes_room),
     FIELD("disk_halts_loading", INFO_BOOL, halts_loading),
     FIELD("disk_direct_io", INFO_BOOL, is_direct),
+    FIELD("disk_in_memory", INFO_BOOL, is_in_memory),
     FIELD("disk_capacity_bytes", INFO_U64, capacity),
     FIELD("disk_used_bytes", INFO_U64, used_bytes),
     FIELD("disk_room_bytes", INFO_U64, room_bytes),
@@ -73,6 +74,7 @@ static void write_section(struct buf *out, void *module) {
                             .status = status_of(o),
                             .makes_room = o->parts.keyspace->disk_room == DISK_MAKES_ROOM,
                             .is_direct = f->is_direct,
+                            .is_in_memory = is_on && o->is_in_memory,
                             .cold = cold_read_totals(&f->totals),
                             .damaged = d->damaged.count,
                             .stats = d->stats,

@@ -6,6 +6,7 @@
  * Writes wait only when they have used up that margin, which is when the disk lags. */
 #include "server/disk/owner.h"
 #include "common/conf/conf.h"
+#include "common/io/io_file.h"
 #include "common/service/limits.h"
 #include "server/disk/info.h"
 #include "server/disk/owner_int.h"
@@ -60,6 +61,12 @@ bool disk_open_file(struct disk_owner *o, struct conf_error *err) {
     cold_values_start(o->parts.exec);
     log_notice(o->parts.log, "Values that do not fit into memory go to a file without a name in %s",
                disk_wanted_folder(o));
+    o->is_in_memory = io_disk_is_memory(o->parts.io, o->disk->file.fd);
+    if (o->is_in_memory)
+        log_warning(o->parts.log,
+                    "%s is in memory (tmpfs or ramfs), so cold values fill the machine's memory beyond "
+                    "maxmemory. Set disk-dir to a folder on a disk",
+                    disk_wanted_folder(o));
     if (!o->disk->file.is_direct)
         log_warning(o->parts.log,
                     "That file system refuses O_DIRECT, so the kernel also caches these values");

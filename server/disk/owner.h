@@ -38,6 +38,7 @@ struct disk_owner {
         *disk;    /* owned; NULL until maxdisk is first set. The keyspace has it while its file is open */
     char *folder; /* owned: the disk-dir of that file */
     uint32_t used_limit; /* the file's limit in the latest turn; a failed CONFIG SET returns to it */
+    bool is_in_memory;   /* that file is on a tmpfs or ramfs */
     bool has_work, has_requests;
     bool lacks_index;    /* the cleaner was woken for that, and nothing has been spilled since */
     bool awaits_flushed; /* a walk was ended for the space of flushed keys, which are not freed yet */

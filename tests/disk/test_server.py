@@ -337,6 +337,18 @@ def test_failing_disk_refuses_writes_and_loses_nothing(sandbox):
     assert field(client, "evicted_keys") == 0
 
 
+@pytest.mark.parametrize("kind", ["tmpfs", "ramfs"])
+def test_file_system_in_memory_is_warned_of_while_it_is_in_use(sandbox, network, kind):
+    server = sandbox.server(start=False)
+    network.mount_small_disk(server, kind=kind)
+    client = server.start().client()
+    assert "is in memory" not in server.log()
+    client.config_set("maxdisk", "100mb")
+    assert field(client, "disk_in_memory") == 1 and "is in memory" in server.log()
+    client.config_set("maxdisk", 0)
+    wait_until(lambda: field(client, "disk_in_memory") == 0, "the file is closed")
+
+
 def test_file_system_without_direct_io(sandbox, network):
     server = sandbox.server(*SMALL, "--maxdisk", "100mb", start=False)
     network.mount_small_disk(server, kind="ramfs")

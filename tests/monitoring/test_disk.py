@@ -51,7 +51,8 @@ STATES = [(nears_maxmemory, "ok", "values that cannot go to disk", "Raise maxmem
 
 
 def findings(deployment):
-    return json.loads(deployment.ctl("--json", "check").output)["findings"]
+    """The test's own folder may be in memory."""
+    return [f for f in json.loads(deployment.ctl("--json", "check").output)["findings"] if "tmpfs" not in f["text"]]
 
 
 @pytest.mark.parametrize("cause, status, text, fix", STATES, ids=[row[0].__name__ for row in STATES])
@@ -122,7 +123,8 @@ def test_full_memory_is_healthy_while_the_disk_makes_room(sandbox):
 
     def is_summed():
         own, total = [server.info("memory") for server in (first, second)], proxy.info("memory")
-        names = {name for name in own[0] if "disk" in name} - {"disk_status", "disk_direct_io", "disk_makes_room", "disk_unmovable_bytes"}
+        names = {name for name in own[0] if "disk" in name} - {"disk_status", "disk_direct_io", "disk_in_memory", "disk_makes_room",
+                                                               "disk_unmovable_bytes"}
         return all(total[name] == own[0][name] + own[1][name] for name in names) and total
 
     total = wait_until(is_summed, "the proxy shows the sums")

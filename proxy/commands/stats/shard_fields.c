@@ -72,6 +72,7 @@ const struct shard_field shard_fields[] = {
     {"memory", "disk_makes_room", .rule = FIELD_MIN, .is_optional = true},
     {"memory", "disk_halts_loading", .rule = FIELD_MAX, .is_optional = true},
     {"memory", "disk_direct_io", .rule = FIELD_MIN, .is_optional = true},
+    {"memory", "disk_in_memory", .rule = FIELD_MAX, .is_optional = true},
     {"memory", "disk_capacity_bytes", .rule = FIELD_SUM, .is_optional = true},
     {"memory", "disk_used_bytes", .rule = FIELD_SUM, .is_optional = true},
     {"memory", "disk_room_bytes", .rule = FIELD_SUM, .is_optional = true},
