@@ -15,6 +15,7 @@
 #include "proxy/commands/stats/heat.h"
 #include "proxy/commands/stats/metrics.h"
 #include "proxy/commands/stats/reads_stats.h"
+#include "proxy/core/resources.h"
 #include "proxy/servers/health.h"
 #include <sys/resource.h>
 
@@ -32,10 +33,11 @@ static void write_process(const struct thread *thread, const struct metrics_tota
     prometheus_single(out, "redis_connected_clients", "gauge", "Clients.", (double)t->clients);
     prometheus_single(out, "redis_blocked_clients", "gauge", "Clients that wait for a blocking command.",
                       (double)t->blocked);
-    prometheus_single(out, "redis_config_maxclients", "gauge", "The option maxclients.",
-                      (double)thread->conf->maxclients);
-    prometheus_single(out, "redis_max_clients", "gauge", "The option maxclients.",
-                      (double)thread->conf->maxclients);
+    const struct servers *servers = thread->members[CREW_SERVERS];
+    double clients_max = (double)resources_clients_max(thread, servers->map);
+    prometheus_single(out, "redis_config_maxclients", "gauge", "The limit of client connections.",
+                      clients_max);
+    prometheus_single(out, "redis_max_clients", "gauge", "The limit of client connections.", clients_max);
     prometheus_single(out, "redis_acl_access_denied_auth_total", "counter", "Logins that failed.",
                       (double)s->denied_auth);
     prometheus_single(out, "redis_connections_received_total", "counter", "Clients that came.",

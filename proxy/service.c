@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/base/rng.h"
 #include "common/base/version.h"
+#include "proxy/core/resources.h"
 #include <string.h>
 
 /* --- signalling all threads --- */
@@ -50,6 +51,7 @@ static void work(struct service_thread *st) {
     st->failed = !worker_init(w, st->index, &s->crew, s->settings, s->log, &s->config_ctx, NULL);
     struct io *io = w->thread.io;
     if (io) {
+        resources_measure_memory(io);
         io_waker_init(io, &st->flags_changed, on_flags_changed);
         __atomic_store_n(&st->started, true, __ATOMIC_SEQ_CST);
         if (st->index == 0) s->owner->has_loop(s, io);

@@ -9,6 +9,7 @@
 #include "common/io/io_send_now.h"
 #include "proxy/core/credentials.h"
 #include "proxy/core/large_arg.h"
+#include "proxy/core/resources.h"
 #include <stdio.h>
 
 #define MAGIC            0xc11e4701u
@@ -644,7 +645,8 @@ static const struct io_stream_ops client_ops = {
 static const char *reason_to_refuse(const struct clients *clients, int socket) {
     struct thread *t = clients->thread;
     struct io_addr peer;
-    if (__atomic_load_n(&t->crew->clients, __ATOMIC_RELAXED) >= (uint64_t)t->conf->maxclients)
+    if (__atomic_load_n(&t->crew->clients, __ATOMIC_RELAXED) >=
+        resources_clients_max(t, clients->servers->map))
         return "-ERR max number of clients reached\r\n";
     if (!t->conf->protected_mode || !clients->is_open) return NULL;
     if (io_socket_peer(t->io, socket, &peer) && io_addr_is_loopback(&peer)) return NULL;

@@ -53,11 +53,10 @@ static bool sentinels_ok(void *owner, const void *value, struct conf_error *err)
 /* Who blocks has a connection to a server as well, and in a queue of jobs all do, but for a few. */
 int64_t proxy_options_clients(int64_t wanted) {
     struct rlimit limit;
-    int64_t room = wanted * 2 + DESCRIPTORS_SPARE;
     if (getrlimit(RLIMIT_NOFILE, &limit)) return wanted;
     rlim_t had = limit.rlim_cur;
-    limit.rlim_cur = (rlim_t)room < limit.rlim_max ? (rlim_t)room : limit.rlim_max;
-    if (had >= (rlim_t)room || setrlimit(RLIMIT_NOFILE, &limit)) limit.rlim_cur = had;
+    limit.rlim_cur = limit.rlim_max; /* the connections to servers have no bound that is known now */
+    if (setrlimit(RLIMIT_NOFILE, &limit)) limit.rlim_cur = had;
     int64_t able = (int64_t)(limit.rlim_cur < INT64_MAX ? limit.rlim_cur : INT64_MAX);
     if (able + able / 64 >= wanted * 2 && able >= wanted + DESCRIPTORS_SPARE) return wanted;
     int64_t blocking = (able - DESCRIPTORS_USED) / 2, most = able - DESCRIPTORS_SPARE;

@@ -13,10 +13,12 @@
 #include "common/base/panic.h"
 #include "common/io/io_shm.h"
 #include "proxy/core/large_arg.h"
+#include "proxy/core/resources.h"
 #include "proxy/servers/backend_int.h"
 #include "proxy/servers/cursors.h"
 #include "proxy/servers/positions.h"
 #include "proxy/servers/script_errors.h"
+#include <errno.h>
 
 #define MAGIC 0xbac4e4d1u
 
@@ -409,6 +411,11 @@ void backend_close(struct backend *b, const char *why) {
 static void on_connected(struct io_stream *s, int error) {
     struct backend *b = backend_of(s);
     struct upstream *u = b->upstream;
+    if (error == EMFILE || error == ENFILE) {
+        resources_note_no_files(u->thread);
+        b->state = BACKEND_RESOLVING; /* see backend_awaits_file */
+        return;
+    }
     if (error) {
         upstream_note_down(u, strerror(error));
         backend_close(b, strerror(error));
@@ -452,8 +459,14 @@ static void on_sent(struct io_stream *s, size_t bytes, int error) {
         backend_touch(b);
 }
 
+static void connect_to(struct backend *b);
+
 static void on_closed(struct io_stream *s) {
-    free_backend(backend_of(s));
+    struct backend *b = backend_of(s);
+    if (backend_awaits_file(b))
+        connect_to(b);
+    else
+        free_backend(b);
 }
 
 static const struct io_stream_ops backend_ops = {.on_connected = on_connected,
@@ -475,7 +488,7 @@ static void connect_to(struct backend *b) {
 
 void backends_connect_waiting(struct upstream *u) {
     LIST_EACH(struct backend, b, &u->backends, all) {
-        if (b->state == BACKEND_RESOLVING) connect_to(b);
+        if (b->state == BACKEND_RESOLVING && !b->opened) connect_to(b);
     }
 }
 

@@ -9,16 +9,16 @@
 #include "common/base/panic.h"
 #include "common/io/io_shm.h"
 #include "common/protocol/pool_copies.h"
+#include "proxy/core/resources.h"
 #include "proxy/servers/backend_int.h"
 #include "proxy/servers/hints.h"
 #include "proxy/servers/identity.h"
 #include <inttypes.h>
 #include <stdio.h>
-#include <sys/resource.h>
 
 #define OTHER_ROLE_US  5000 /* pause before the next connection to a server whose role is about to change */
 #define ASK_AGAIN_US   1000000 /* pause before a server that cannot coordinate is asked again */
-#define SHARED_RESERVE 16 /* private connections leave descriptors for the memory of so many shared ones */
+#define SHARED_RESERVE 16      /* private connections leave rings for so many shared ones */
 
 #define UNCHECKED_ERROR                                                                                      \
     "ERR Nothing was run, because the proxy has require-script-checks yes and this shard's server cannot "   \
@@ -49,18 +49,11 @@ static bool offers_halt(const struct backend *b) {
            !has_copies(b->upstream);
 }
 
-/* Shared memory triples a connection's descriptors, which clients and other connections need more. */
-static bool can_spare_descriptors(const struct thread *t, unsigned streams) {
-    struct rlimit limit;
-    return getrlimit(RLIMIT_NOFILE, &limit) == 0 &&
-           (rlim_t)io_shm_descriptors(t->io, streams) * t->crew->count <= limit.rlim_cur / 8;
-}
-
 /* The server looks for this offer at VERB_HALT, so it needs no request of its own. A tracking connection can
  * get a push at any time, and so has no safe moment to switch. */
 void backend_offer_memory(struct backend *b) {
     const struct thread *t = b->upstream->thread;
-    if (t->conf->shared_memory && offers_halt(b) && b->conns_id == 0 && can_spare_descriptors(t, 1))
+    if (t->conf->shared_memory && offers_halt(b) && b->conns_id == 0 && resources_allow_rings(t, 1))
         io_shm_offer(&b->stream);
 }
 
@@ -76,7 +69,7 @@ static void offer(struct backend *b, enum verb verb) {
 bool backend_offer_memory_when_idle(struct backend *b) {
     const struct thread *t = b->upstream->thread;
     if (b->credentials || io_shm_streams(t->io) == 0 || !io_shm_has_few_links(t->io) ||
-        !can_spare_descriptors(t, 1 + SHARED_RESERVE) || !io_shm_offer(&b->stream))
+        !resources_allow_rings(t, 1 + SHARED_RESERVE) || !io_shm_offer(&b->stream))
         return false;
     offer(b, VERB_MEMORY);
     return true;

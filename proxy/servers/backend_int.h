@@ -13,6 +13,10 @@ struct backend *backend_allocate(struct upstream *u, int db, uint8_t proto, stru
 struct backend *backend_start(struct backend *b);
 /* Connects the backends that wait for the DNS lookup, to the last known address. */
 void backends_connect_waiting(struct upstream *u);
+/* Whether its attempt to connect found no file descriptor. Closing its stream starts the next attempt. */
+static inline bool backend_awaits_file(const struct backend *b) {
+    return b->state == BACKEND_RESOLVING && b->opened;
+}
 /* Closes the connection and fails or reroutes its requests. `refusal` is the error for them if the server
  * rejected the handshake, and NULL if the connection was lost. */
 void backend_end(struct backend *b, const char *why, const char *refusal);

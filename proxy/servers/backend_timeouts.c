@@ -3,6 +3,7 @@
  * On a shared connection, a request that times out fails but keeps its place in the queue, so that its late
  * reply is still matched and dropped. A private connection is closed instead, and so is one that has sent no
  * request yet. */
+#include "proxy/core/resources.h"
 #include "proxy/servers/backend_int.h"
 
 #define LOOKUP_US  1000000  /* after this long, a slow DNS lookup falls back to the last address */
@@ -106,16 +107,23 @@ static bool is_needless(const struct backend *b, int64_t unused_us) {
     return b->upstream->spare_count > FEW_SPARES && unused_us > SURPLUS_US;
 }
 
+/* For an idle connection that no client holds. Health checks would reopen the usual one at once. */
+static bool yields_its_file(const struct backend *b, int64_t now_us) {
+    return resources_lack_files(now_us) && b != b->upstream->usual && b->left == NULL &&
+           b->first_held == NULL;
+}
+
 static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
     struct upstream *u = b->upstream;
     struct thread *t = u->thread;
+    if (backend_awaits_file(b)) io_stream_close(&b->stream);
     expire_from(b, b->first_postponed, now_us, timeout_us);
     if (b->first == NULL) {
         if (b->first_postponed) return;
         bool is_held = b->is_private && !list_linked(&b->spare);
         if (unlikely(b->credentials != NULL) && !is_held && now_us - b->used_us > UNUSED_US)
             backend_close(b, "its user's connection was idle for too long");
-        else if (is_needless(b, now_us - b->used_us))
+        else if (is_needless(b, now_us - b->used_us) || (!is_held && yields_its_file(b, now_us)))
             backend_close(b, "it is not needed any more");
         return;
     }
@@ -126,6 +134,10 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
     }
     if ((b->state < BACKEND_UP || b->greetings) && is_given_up(u, b->first, now_us)) {
         backend_close(b, "it was replaced"); /* its requests are unsent, and go to the new primary */
+        return;
+    }
+    if (backend_awaits_file(b) && now_us - b->first->sent_us > timeout_us) {
+        backend_close(b, "the proxy has too many open files"); /* the server's other connections still work */
         return;
     }
     if (b->state < BACKEND_UP && now_us - b->first->sent_us > timeout_us) {

@@ -1,9 +1,11 @@
 """When a proxy reaches a server through shared memory, and that the connection behaves as over TCP."""
+import os
 import pathlib
 import resource
 
 import pytest
 from lib import Certificates, ReplyError, succeeds, wait_until
+from lib.disk_states import container_of
 from lib.relay import Relays
 from lib.resp import replies
 
@@ -81,6 +83,32 @@ def test_a_proxy_with_few_descriptors_still_opens_all_connections(sandbox):
     client = proxy.connect()
     for db in range(40):  # each has its own connection
         assert replies(client, [("SELECT", db), ("INCR", "n")]) == [b"OK", 1]
+
+
+def test_the_rings_take_a_32nd_of_the_memory_at_most(sandbox):
+    server = sandbox.server("--maxclients", 100)
+    proxy = start_proxy(sandbox, server.address, "--bind", "127.0.0.1", machine=container_of(sandbox, 200 << 20))
+    client = proxy.connect()
+    for db in range(16):
+        assert replies(client, [("SELECT", db), ("INCR", "n")]) == [b"OK", 1]
+    assert mappings(proxy) == 1 + 2 * 6  # its doorbell; the rings and the server's doorbell for each connection
+
+
+def test_the_memory_cannot_be_shrunk(sandbox):
+    server = sandbox.server("--maxclients", 100)
+    wait_for_switch(start_proxy(sandbox, server.address), server)
+    (doorbell,) = (fd for fd in pathlib.Path("/proc/%d/fd" % server.pid).iterdir() if "memfd:torc" in os.path.realpath(fd))
+    with pytest.raises(PermissionError):
+        os.truncate(doorbell, 0)
+
+
+@pytest.mark.parametrize("older", ["server", "proxy"])
+def test_the_latest_release_shares_memory_with_this_one(sandbox, latest_release, older):
+    server = sandbox.server("--maxclients", 100, start=False)
+    proxy = start_proxy(sandbox, server.address, start=False)
+    (server if older == "server" else proxy).program = latest_release / ("torc-" + older)
+    server.start()
+    wait_for_switch(proxy.start(), server)
 
 
 def test_busy_private_connections_share_memory_up_to_a_limit(sandbox):

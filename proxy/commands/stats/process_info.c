@@ -5,6 +5,7 @@
 #include "common/service/process.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/pubsub/subscriber_counts.h"
+#include "proxy/core/resources.h"
 #include <math.h>
 #include <sys/resource.h>
 
@@ -35,10 +36,11 @@ void process_info_server(const struct thread *t, const struct metrics_totals *to
 }
 
 void process_info_clients(const struct thread *t, const struct metrics_totals *totals, struct buf *out) {
+    const struct servers *servers = t->members[CREW_SERVERS];
     put(out, "connected_clients", totals->clients);
     put(out, "cluster_connections", 0);
     put(out, "shared_memory_connections", totals->shared_memory_connections);
-    put(out, "maxclients", (uint64_t)t->conf->maxclients);
+    put(out, "maxclients", resources_clients_max(t, servers->map));
     put(out, "blocked_clients", totals->blocked);
     put(out, "tracking_clients", totals->tracking.clients);
     put(out, "pubsub_clients", totals->subscribers);
