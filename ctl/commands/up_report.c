@@ -2,12 +2,14 @@
  * is whole and fits. */
 #include "ctl/commands/up_report.h"
 #include "common/health/operations.h"
+#include "common/io/io_file.h"
 #include "common/metrics/info_text.h"
 #include "ctl/apply/apply.h"
 #include "ctl/apply/loans.h"
 #include "ctl/apply/users.h"
 #include "ctl/deployment/all_cores.h"
 #include "ctl/deployment/digests.h"
+#include <fcntl.h>
 
 /* A migration goes on by itself. */
 static bool has_differences(const struct apply *a) {
@@ -30,12 +32,28 @@ static bool is_shown(const struct up_report *r, const struct finding *f) {
            (f->kind == FINDING_PROBLEM && (g || r->view->record.sentinel_count > 1));
 }
 
+static void warn_of_values_in_memory(const struct machine *m) {
+    const char *option = deployment_option(m->deployment, PROCESS_SERVER, "maxdisk");
+    if (m->deployment->maxdisk_bytes == 0 && (option == NULL || strtoull(option, NULL, 10) == 0)) return;
+    struct io *io = m->ctl->link.io;
+    const char *folder = m->disk_dir ? m->disk_dir : m->folder;
+    int fd = io_disk_open(io, folder, O_PATH | O_CLOEXEC, 0);
+    if (fd < 0) return;
+    if (io_disk_is_memory(io, fd))
+        ctl_say(m->ctl,
+                "Warning: %s is in memory (tmpfs or ramfs), so cold values fill the machine's memory. Set "
+                "'disk-dir' to a folder on a disk.\n",
+                folder);
+    io_disk_close(io, fd);
+}
+
 static void say_warnings(const struct up_report *r, const struct history *history) {
     const struct ctl *c = r->machine->ctl;
     const struct findings *found = &r->view->findings;
     if (c->deployment->replicas == 0) ctl_say(c, "The file asks for no replicas, so there is no failover.\n");
     for (const struct finding *f = found->all; f < found->all + found->count; f++)
         if (is_shown(r, f)) ctl_say(c, "%s%s%s\n", f->text, f->fix[0] ? "\n  " : "", f->fix);
+    warn_of_values_in_memory(r->machine);
     if (r->machine->index < 0)
         ctl_say(c, "%s does not list this machine. If it has left, 'torc-ctl down' stops its processes.\n",
                 c->deployment->path);
@@ -108,10 +126,11 @@ static void say_differences(const struct apply *a) {
 static void say_last_line(const struct up_report *r, bool is_ready) {
     struct ctl *c = r->machine->ctl;
     unsigned shards = r->view->record.group_count,
-             suited = r->is_all_cores ? all_cores_shards(c->link.io) : shards;
+             suited = r->is_all_cores ? all_cores_shards(c->link.io, c->deployment->replicas) : shards;
     if (is_ready && suited != shards)
         ctl_say(c,
-                "This machine's cores and memory suit %u shard%s. To change the number, edit %s and run "
+                "This machine's cores, memory and limit of open files suit %u shard%s. To change the number, "
+                "edit %s and run "
                 "'torc-ctl apply'.\n",
                 suited, suited == 1 ? "" : "s", c->deployment->path);
     ctl_say(c, "%s %u shard%s", is_ready ? "Ready:" : "Meanwhile, clients are served by", shards,

@@ -6,40 +6,36 @@
 #include "common/io/io_stream.h"
 #include "common/service/limits.h"
 #include "ctl/deployment/machine.h"
+#include "ctl/deployment/sizes.h"
 #include <errno.h>
 #include <stdio.h>
+#include <sys/resource.h>
 
-#define FILE_NAME          "deployment.yaml"
-#define SHARD_BYTES_MIN    (128 << 20) /* of the machine's memory */
-#define PROXY_BYTES        (16 << 20)  /* with the sentinel */
-#define MEMORY_PERCENT_MIN 10
-#define MEMORY_PERCENT_MAX 75
-#define PROXY_THREADS_MAX  64
-#define PORT_STEP          100
+#define FILE_NAME "deployment.yaml"
+#define PORT_STEP 100
 
-static unsigned fitting_count(struct io *io, uint64_t wanted, unsigned max) {
-    uint64_t fitting = limits_memory_bytes(io) / SHARD_BYTES_MIN;
-    if (wanted > fitting) wanted = fitting;
-    return wanted < 1 ? 1 : wanted > max ? max : (unsigned)wanted;
+static struct sizes_machine measure(struct io *io) {
+    struct rlimit files;
+    return (struct sizes_machine){limits_cores(io), limits_memory_bytes(io),
+                                  getrlimit(RLIMIT_NOFILE, &files) ? RLIM_INFINITY : files.rlim_max};
 }
 
-/* The proxy needs about as much CPU as the servers, so each gets half of the cores. More shards or threads
- * would only cut the batches between them smaller (tests/bench/address). */
-unsigned all_cores_shards(struct io *io) {
-    return fitting_count(io, limits_cores(io) / 2, DEPLOYMENT_SHARDS_MAX);
+unsigned all_cores_shards(struct io *io, unsigned replicas) {
+    struct sizes_machine machine = measure(io);
+    return sizes_choose(&machine, 0, replicas).shards;
 }
 
-static unsigned proxy_threads(struct io *io) {
-    return fitting_count(io, (limits_cores(io) + 1) / 2, PROXY_THREADS_MAX);
-}
-
-/* The servers share the machine, so each one's maxmemory must fit into its part. */
-static unsigned memory_percent(uint64_t bytes, unsigned servers) {
-    if (bytes <= PROXY_BYTES || servers == 0) return MEMORY_PERCENT_MAX;
-    uint64_t percent = limits_largest_maxmemory((bytes - PROXY_BYTES) / servers) * servers / (bytes / 100);
-    return percent < MEMORY_PERCENT_MIN   ? MEMORY_PERCENT_MIN
-           : percent > MEMORY_PERCENT_MAX ? MEMORY_PERCENT_MAX
-                                          : (unsigned)percent;
+static struct sizes choose_sizes(struct ctl *c, unsigned shards, unsigned replicas) {
+    struct sizes_machine machine = measure(c->link.io), unlimited = machine;
+    unlimited.files = RLIM_INFINITY;
+    struct sizes sizes = sizes_choose(&machine, shards, replicas),
+                 best = sizes_choose(&unlimited, shards, replicas);
+    if (sizes.shards + sizes.threads < best.shards + best.threads)
+        ctl_say(c,
+                "The limit of %llu open files (ulimit -Hn) suffices for only %u shards with %u proxy "
+                "threads, instead of %u with %u.\n",
+                (unsigned long long)machine.files, sizes.shards, sizes.threads, best.shards, best.threads);
+    return sizes;
 }
 
 /* The first of `count` ports that neither another program nor the proxy has. */
@@ -59,9 +55,10 @@ static unsigned number_or(const char *text, unsigned fallback) {
     return number <= UINT16_MAX ? (unsigned)number : fallback;
 }
 
-static void print_new_file(struct io *io, const struct all_cores_options *options, struct buf *out) {
-    unsigned shards = all_cores_shards(io), port = number_or(options->port, 6379);
-    unsigned servers = number_or(options->shards, shards) * (number_or(options->replicas, 0) + 1);
+static void print_new_file(struct ctl *c, const struct all_cores_options *options, struct buf *out) {
+    unsigned replicas = number_or(options->replicas, 0), port = number_or(options->port, 6379);
+    struct sizes sizes = choose_sizes(c, number_or(options->shards, 0), replicas);
+    unsigned servers = sizes.shards * (replicas + 1);
     buf_printf(out,
                "# 'torc-ctl up' has written this file. After a change, run 'torc-ctl apply'.\n"
                "machines: [127.0.0.1]\n"
@@ -76,9 +73,9 @@ static void print_new_file(struct io *io, const struct all_cores_options *option
                "proxy-options:\n"
                "  bind: \"* -::*\"\n"
                "  threads: %u\n",
-               shards, memory_percent(limits_memory_bytes(io), servers),
+               sizes.shards, sizes.memory_percent,
                free_ports(7001, servers < DEPLOYMENT_SHARDS_MAX ? servers : DEPLOYMENT_SHARDS_MAX, port),
-               free_ports(26379, 3, port), proxy_threads(io));
+               free_ports(26379, 3, port), sizes.threads);
 }
 
 /* Replaces the line that begins with `key`, or appends one. The first line is a comment. */
@@ -123,7 +120,7 @@ bool all_cores_write_file(struct ctl *c, const struct all_cores_options *options
     buf_printf(path, "%s/" FILE_NAME, buf_cstr(&folder));
     int error = ok ? io_private_file_read(c->link.io, buf_cstr(&folder), FILE_NAME, &text) : 0;
     if (error == ENOENT)
-        print_new_file(c->link.io, options, &text);
+        print_new_file(c, options, &text);
     else if (error)
         ok = ctl_error(c, "cannot read %s: %s", buf_cstr(path), strerror(error));
     set_line(&text, "shards", options->shards);

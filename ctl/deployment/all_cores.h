@@ -13,6 +13,6 @@ struct all_cores_options {
  * but those that the options replace, so the shards stay when the cores change. On failure, sets c->error. */
 bool all_cores_write_file(struct ctl *c, const struct all_cores_options *options, struct buf *path);
 /* The number of shards that this machine would get now. */
-unsigned all_cores_shards(struct io *io);
+unsigned all_cores_shards(struct io *io, unsigned replicas);
 
 #endif

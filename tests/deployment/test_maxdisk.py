@@ -2,6 +2,8 @@
 import itertools
 import os
 import pathlib
+import subprocess
+import tempfile
 
 import pytest
 
@@ -91,6 +93,16 @@ def test_a_shared_maxdisk_does_not_come_back(sandbox):
     wait_until(lambda: limits(machine) == [64] * 2, "all servers have it")
     assert "Withdraw the maxdisk" in machine.ctl("--yes", "apply").stdout
     assert is_ready(restart(machine)) and limits(machine) == [120] * 2
+
+
+@pytest.mark.parametrize("parent", ["/dev/shm", "/var/tmp"])
+def test_up_and_check_warn_of_a_disk_dir_in_memory(sandbox, parent):
+    is_in_memory = subprocess.check_output(["stat", "-f", "-c", "%T", parent], text=True).strip() in ("tmpfs", "ramfs")
+    with tempfile.TemporaryDirectory(dir=parent) as folder:
+        _, machine = start(sandbox, shards=1, maxdisk="40mb", disk_dir=folder)
+        said = restart(machine)
+        assert is_ready(said) and ("tmpfs" in said) == is_in_memory
+        wait_until(lambda: ("tmpfs" in machine.ctl("check", check=False).stdout) == is_in_memory, "check agrees")
 
 
 def test_disk_dir_is_created_and_changes_by_restarts(sandbox):
