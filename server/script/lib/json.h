@@ -1,27 +1,29 @@
-/* Shared by the cjson encoder and decoder: the settings of one `cjson` instance. Scripts create more
- * instances with cjson.new. */
+/* JSON for the cjson library. JSON's null is a light userdata with the address NULL. */
 #ifndef TORC_SCRIPT_JSON_H
 #define TORC_SCRIPT_JSON_H
 
 #include <luajit-2.1/lua.h>
 
-enum { JSON_INVALID_ERROR, JSON_INVALID_WRITE, JSON_INVALID_NULL };
-
-struct json_settings {
-    int sparse_convert, sparse_ratio, sparse_safe; /* when sparse arrays become objects or errors */
-    int encode_depth_max, decode_depth_max;
-    int precision; /* digits of a number */
-    int keep_buffer;
-    int encode_invalid; /* JSON_INVALID_*: how NaN and infinities are encoded */
-    int decode_invalid;
-    int marks_arrays; /* decoded arrays get a metatable, by which an empty one is encoded as [] again */
+/* The settings of a library instance are an array of int with these indexes. */
+enum cjson_setting {
+    CJSON_SPARSE_AS_OBJECT,
+    CJSON_SPARSE_RATIO,
+    CJSON_SPARSE_SAFE_LENGTH,
+    CJSON_ENCODE_DEPTH_MAX,
+    CJSON_ENCODE_DIGITS,
+    CJSON_ENCODE_NONFINITE,
+    CJSON_KEEP_BUFFER, /* has no effect */
+    CJSON_DECODE_DEPTH_MAX,
+    CJSON_DECODE_LAX_NUMBERS,
+    CJSON_DECODE_MARKS_ARRAYS,
+    CJSON_SETTINGS
 };
+enum { CJSON_OFF, CJSON_ON, CJSON_AS_NULL }; /* the values of a switch */
 
-/* The field of a metatable that makes its table an array. */
-#define JSON_ARRAY_MARK "__is_cjson_array"
+#define CJSON_ARRAY_MARK "__is_cjson_array" /* in a metatable: the table is an array, even if it is empty */
 
-/* Both pop nothing and push one value; errors are raised. */
-void json_encode(lua_State *L, const struct json_settings *settings, int index);
-void json_decode(lua_State *L, const struct json_settings *settings, int index);
+/* Each converts the first argument, and pushes the result or raises an error. */
+void cjson_encode(lua_State *L, const int *settings);
+void cjson_decode(lua_State *L, const int *settings, int array_metatable_index);
 
 #endif

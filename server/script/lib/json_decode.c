@@ -1,315 +1,246 @@
-/* A recursive-descent JSON decoder that accepts the same input as lua-cjson 2.1 and has its error texts: a
- * zero byte ends the text, and strings may contain control characters. */
+/* Reads JSON with a pushdown automaton. `states` says which tokens may come next, and the Lua stack is the
+ * automaton's stack: it holds the open tables, and above each open object the key that waits for its value.
+ *
+ *      after  [1, {"a": [2      the stack is      {1}  {}  "a"  {2}
+ *
+ * As in Redis, a zero byte ends the text, and by default a number is whatever strtod reads. */
 #include "common/base/hex.h"
 #include "common/base/unicode.h"
 #include "server/script/lib/json.h"
-#include "server/script/lua/frozen.h"
 #include "server/script/lua/text.h"
 #include "server/script/lua/vm.h"
 #include <stdlib.h>
 #include <strings.h>
 
-enum token_type {
-    OBJ_BEGIN,
-    OBJ_END,
-    ARR_BEGIN,
-    ARR_END,
+enum token {
+    WORD,
+    SPACE,
     STRING,
     NUMBER,
     BOOLEAN,
-    NULL_VALUE,
+    NIL,
+    ARRAY,
+    OBJECT,
+    ARRAY_END,
+    OBJECT_END,
     COLON,
     COMMA,
-    END,
-    ERROR
-};
-static const char *const type_names[] = {"T_OBJ_BEGIN", "T_OBJ_END", "T_ARR_BEGIN", "T_ARR_END",
-                                         "T_STRING",    "T_NUMBER",  "T_BOOLEAN",   "T_NULL",
-                                         "T_COLON",     "T_COMMA",   "T_END"};
-
-struct token {
-    enum token_type type;
-    const char *at;    /* where it begins */
-    const char *error; /* the message of an ERROR token */
-    const char *text;  /* of a string */
-    size_t len;
-    double number; /* or a boolean */
+    END
 };
 
-struct decoder {
+static const uint8_t token_by_first_byte[256] = {
+    [' '] = SPACE,          ['\t'] = SPACE, ['\n'] = SPACE, ['\r'] = SPACE, ['"'] = STRING,
+    ['0' ... '9'] = NUMBER, ['-'] = NUMBER, ['['] = ARRAY,  ['{'] = OBJECT, [']'] = ARRAY_END,
+    ['}'] = OBJECT_END,     [':'] = COLON,  [','] = COMMA,  [0] = END};
+
+/* As in Redis's error messages. */
+static const char *const token_names[] = {[STRING] = "T_STRING",
+                                          [NUMBER] = "T_NUMBER",
+                                          [BOOLEAN] = "T_BOOLEAN",
+                                          [NIL] = "T_NULL",
+                                          [ARRAY] = "T_ARR_BEGIN",
+                                          [OBJECT] = "T_OBJ_BEGIN",
+                                          [ARRAY_END] = "T_ARR_END",
+                                          [OBJECT_END] = "T_OBJ_END",
+                                          [COLON] = "T_COLON",
+                                          [COMMA] = "T_COMMA",
+                                          [END] = "T_END"};
+
+enum state {
+    AT_FIRST_KEY,
+    AT_KEY,
+    AT_FIRST_ELEMENT,
+    AT_VALUE,
+    AFTER_KEY,
+    AFTER_MEMBER,
+    AFTER_ELEMENT,
+    AFTER_ALL
+};
+
+#define VALUES (1 << STRING | 1 << NUMBER | 1 << BOOLEAN | 1 << NIL | 1 << ARRAY | 1 << OBJECT)
+
+static const struct {
+    unsigned tokens;
+    const char *expected;
+} states[] = {
+    [AT_FIRST_KEY] = {1 << STRING | 1 << OBJECT_END, "object key string"},
+    [AT_KEY] = {1 << STRING, "object key string"},
+    [AT_FIRST_ELEMENT] = {VALUES | 1 << ARRAY_END, "value"},
+    [AT_VALUE] = {VALUES, "value"},
+    [AFTER_KEY] = {1 << COLON, "colon"},
+    [AFTER_MEMBER] = {1 << COMMA | 1 << OBJECT_END, "comma or object end"},
+    [AFTER_ELEMENT] = {1 << COMMA | 1 << ARRAY_END, "comma or array end"},
+    [AFTER_ALL] = {1 << END, "the end"},
+};
+
+struct reader {
     lua_State *L;
-    const struct json_settings *settings;
-    const char *begin, *at;
-    struct text scratch; /* strings that have escapes */
+    const char *text;
+    const int *settings;
+    enum state state;
     int depth;
+    int next_index; /* in the innermost open table; 0 if that is an object */
+    struct text unescaped;
 };
 
-static void push_value(struct decoder *d, struct token *t);
-
-static void fail(struct decoder *d, const char *expected, const struct token *t) {
-    luaL_error(d->L, "Expected %s but found %s at character %d", expected,
-               t->type == ERROR ? t->error : type_names[t->type], (int)(t->at - d->begin) + 1);
+static _Noreturn void fail(const struct reader *r, const char *at, const char *found) {
+    luaL_error(r->L, "Expected %s but found %s at character %d", states[r->state].expected, found,
+               (int)(at - r->text + 1));
+    __builtin_unreachable();
 }
 
-static void set_error(struct token *t, const char *at, const char *error) {
-    t->type = ERROR;
-    t->at = at;
-    t->error = error;
+/* --- scalars: a read_ function pushes the value at `at`, and returns its end --- */
+
+/* The UTF-16 code unit of a \uXXXX, or -1. */
+static int code_unit(const char *at) {
+    int unit = at[0] == '\\' && at[1] == 'u' ? 0 : -1;
+    for (int i = 2; i < 6 && unit >= 0; i++)
+        unit = unit * 16 | hex_digit(at[i]);
+    return unit;
 }
 
-/* --- strings --- */
-
-/* The value of the four hex digits after \u, or -1. */
-static int hex4(const char *at) {
-    int code = 0;
-    for (int i = 0; i < 4; i++) {
-        int digit = hex_digit(at[i]);
-        if (digit < 0) return -1;
-        code = code * 16 + digit;
+static const char *unescape(struct reader *r, const char *at) {
+    static const char bytes[256] = {['b'] = '\b', ['t'] = '\t', ['n'] = '\n', ['f'] = '\f',
+                                    ['r'] = '\r', ['"'] = '"',  ['/'] = '/',  ['\\'] = '\\'};
+    if (bytes[(uint8_t)at[1]]) {
+        text_char(&r->unescaped, bytes[(uint8_t)at[1]]);
+        return at + 2;
     }
-    return code;
+    int character = code_unit(at);
+    int low = character >= 0xd800 && character < 0xdc00 ? code_unit(at + 6) - 0xdc00 : -1;
+    if (low >= 0 && low < 0x400) character = 0x10000 + (character - 0xd800) * 0x400 + low;
+    if (character < 0 || (character >= 0xd800 && character < 0xe000))
+        fail(r, at, at[1] == 'u' ? "invalid unicode escape code" : "invalid escape code");
+    r->unescaped.len += unicode_encode(text_reserve(&r->unescaped, 4), (uint32_t)character);
+    return at + (character > 0xffff ? 12 : 6);
 }
 
-/* Decodes \uXXXX at `at`, or a surrogate pair of them. Returns the position after it, or NULL. */
-static const char *take_unicode(struct decoder *d, const char *at) {
-    int code = hex4(at + 2);
-    if (code < 0) return NULL;
-    at += 6;
-    if ((code & 0xF800) == 0xD800) {
-        if ((code & 0x400) || at[0] != '\\' || at[1] != 'u') return NULL;
-        int low = hex4(at + 2);
-        if (low < 0 || (low & 0xFC00) != 0xDC00) return NULL;
-        code = 0x10000 + ((code & 0x3FF) << 10) + (low & 0x3FF);
-        at += 6;
-    }
-    char bytes[4];
-    text_add(&d->scratch, bytes, unicode_encode(bytes, (uint32_t)code));
-    return at;
-}
-
-static char unescaped(char c) {
-    switch (c) {
-    case '"':
-    case '\\':
-    case '/': return c;
-    case 'b': return '\b';
-    case 't': return '\t';
-    case 'n': return '\n';
-    case 'f': return '\f';
-    case 'r': return '\r';
-    default: return 0;
-    }
-}
-
-static void take_string(struct decoder *d, struct token *t) {
-    const char *from = ++d->at, *at = from;
-    d->scratch.len = 0;
-    for (;;) {
-        size_t plain = strcspn(at, "\"\\");
-        at += plain;
+static const char *read_string(struct reader *r, const char *at) {
+    static const bool is_special[256] = {[0] = true, ['"'] = true, ['\\'] = true};
+    r->unescaped.len = 0;
+    at++;
+    for (size_t pieces = 1;; pieces++) {
+        const char *plain = at;
+        while (!is_special[(uint8_t)*at])
+            at++;
+        if (*at == '"' && pieces == 1) {
+            lua_pushlstring(r->L, plain, (size_t)(at - plain));
+            return at + 1;
+        }
+        if (*at == 0) fail(r, at, "unexpected end of string");
+        text_add(&r->unescaped, plain, (size_t)(at - plain));
         if (*at == '"') break;
-        if (*at == 0) {
-            set_error(t, at, "unexpected end of string");
-            return;
-        }
-        text_add(&d->scratch, from, (size_t)(at - from));
-        const char *behind = at + 2;
-        if (at[1] == 'u') {
-            behind = take_unicode(d, at);
-            if (behind == NULL) {
-                set_error(t, at, "invalid unicode escape code");
-                return;
-            }
-        } else {
-            char c = unescaped(at[1]);
-            if (c == 0) {
-                set_error(t, at, "invalid escape code");
-                return;
-            }
-            text_char(&d->scratch, c);
-        }
-        from = at = behind;
+        at = unescape(r, at);
+        if (pieces % 1024 == 0) vm_tick(r->L);
     }
-    t->type = STRING;
-    t->text = from;
-    t->len = (size_t)(at - from);
-    if (d->scratch.len) {
-        text_add(&d->scratch, from, t->len);
-        t->text = d->scratch.ptr;
-        t->len = d->scratch.len;
+    text_push(&r->unescaped);
+    return at + 1;
+}
+
+static const char *read_number(const struct reader *r, const char *at) {
+    const char *digits = at + (*at == '-'), *end = digits;
+    int64_t whole = 0;
+    while (*end >= '0' && *end <= '9' && end - digits < 18)
+        whole = whole * 10 + (*end++ - '0');
+    bool is_json = *digits != '0' || end == digits + 1;
+    double n = *at == '-' ? -(double)whole : (double)whole;
+    if (end == digits || token_by_first_byte[(uint8_t)*end] == WORD || end - digits == 18) {
+        is_json &= end == digits ? *end == '.' : whole != 0 || (*end | 0x20) != 'x';
+        char *rest;
+        n = strtod(at, &rest);
+        end = rest;
     }
-    d->at = at + 1;
+    if (end == at || !(is_json || r->settings[CJSON_DECODE_LAX_NUMBERS])) fail(r, at, "invalid number");
+    lua_pushnumber(r->L, n);
+    return end;
 }
 
-/* --- numbers and words --- */
-
-/* Whether this is a number that strtod accepts but JSON does not. */
-static bool is_invalid_number(const char *p) {
-    if (*p == '+') return true;
-    if (*p == '-') p++;
-    if (*p == '0') return (p[1] | 0x20) == 'x' || (p[1] >= '0' && p[1] <= '9');
-    if (*p <= '9') return false;
-    return strncasecmp(p, "inf", 3) == 0 || strncasecmp(p, "nan", 3) == 0;
+/* For a token that its first byte does not identify. */
+static enum token identify(const struct reader *r, const char *at) {
+    if (*at == 't' ? !strncmp(at, "true", 4) : *at == 'f' && !strncmp(at, "false", 5)) return BOOLEAN;
+    if (!strncmp(at, "null", 4)) return NIL;
+    if (r->settings[CJSON_DECODE_LAX_NUMBERS] &&
+        (*at == '+' || !strncasecmp(at, "inf", 3) || !strncasecmp(at, "nan", 3)))
+        return NUMBER;
+    fail(r, at, "invalid token");
 }
 
-static void take_number(struct decoder *d, struct token *t) {
-    const char *at = d->at;
-    bool negative = *at == '-';
-    int64_t n = 0;
-    at += negative;
-    const char *digits = at;
-    while (*at >= '0' && *at <= '9' && at - digits < 15)
-        n = n * 10 + (*at++ - '0');
-    t->type = NUMBER;
-    bool plain =
-        at > digits && (*at < '0' || *at > '9') && *at != '.' && (*at | 0x20) != 'e' && (*at | 0x20) != 'x';
-    if (plain && (n || !negative)) {
-        t->number = (double)(negative ? -n : n);
-        d->at = at;
-        return;
+/* --- the automaton --- */
+
+/* A fault inside the token is reported rather than its being out of place. */
+static _Noreturn void reject(struct reader *r, const char *at, enum token token) {
+    if (token == STRING) read_string(r, at);
+    if (token == NUMBER) read_number(r, at);
+    fail(r, at, token_names[token]);
+}
+
+static void open_table(struct reader *r, const char *at, bool is_array, int array_metatable_index) {
+    if (r->depth++ == r->settings[CJSON_DECODE_DEPTH_MAX] || !lua_checkstack(r->L, 4))
+        luaL_error(r->L, "Found too many nested data structures (%d) at character %d", r->depth,
+                   (int)(at - r->text + 1));
+    lua_createtable(r->L, 0, is_array || at[1] == '}' ? 0 : 2);
+    if (is_array && r->settings[CJSON_DECODE_MARKS_ARRAYS]) {
+        lua_pushvalue(r->L, array_metatable_index);
+        lua_setmetatable(r->L, -2);
     }
-    char *end;
-    t->number = strtod(d->at, &end);
-    if (end == d->at)
-        set_error(t, d->at, "invalid number");
-    else
-        d->at = end;
+    r->next_index = is_array;
+    r->state = is_array ? AT_FIRST_ELEMENT : AT_FIRST_KEY;
 }
 
-static bool take_word(struct decoder *d, struct token *t, const char *word, enum token_type type,
-                      double value) {
-    size_t len = strlen(word);
-    if (strncmp(d->at, word, len) != 0) return false;
-    t->type = type;
-    t->number = value;
-    d->at += len;
-    return true;
-}
-
-static void next(struct decoder *d, struct token *t) {
-    d->at += strspn(d->at, " \t\n\r");
-    t->at = d->at;
-    switch (*d->at) {
-    case 0: t->type = END; return;
-    case '{': t->type = OBJ_BEGIN; break;
-    case '}': t->type = OBJ_END; break;
-    case '[': t->type = ARR_BEGIN; break;
-    case ']': t->type = ARR_END; break;
-    case ':': t->type = COLON; break;
-    case ',': t->type = COMMA; break;
-    case '"': take_string(d, t); return;
-    default: {
-        bool invalid = is_invalid_number(d->at);
-        if (*d->at == '-' || (*d->at >= '0' && *d->at <= '9')) {
-            if (invalid && !d->settings->decode_invalid)
-                set_error(t, d->at, "invalid number");
-            else
-                take_number(d, t);
-        } else if (!take_word(d, t, "true", BOOLEAN, 1) && !take_word(d, t, "false", BOOLEAN, 0) &&
-                   !take_word(d, t, "null", NULL_VALUE, 0)) {
-            if (invalid && d->settings->decode_invalid)
-                take_number(d, t);
-            else
-                set_error(t, d->at, "invalid token");
-        }
-        return;
+/* Moves the complete value on top of the stack into the innermost open table. */
+static enum state store(struct reader *r) {
+    if (r->depth == 0) return AFTER_ALL;
+    if (r->next_index) {
+        lua_rawseti(r->L, -2, r->next_index++);
+        return AFTER_ELEMENT;
     }
-    }
-    d->at++;
+    lua_rawset(r->L, -3);
+    return AFTER_MEMBER;
 }
 
-/* --- values --- */
-
-static void go_down(struct decoder *d) {
-    if (++d->depth > d->settings->decode_depth_max || !lua_checkstack(d->L, 6))
-        luaL_error(d->L, "Found too many nested data structures (%d) at character %d", d->depth,
-                   (int)(d->at - d->begin));
-    vm_check_stack(d->L);
-}
-
-static void push_object(struct decoder *d) {
-    struct token t;
-    go_down(d);
-    lua_newtable(d->L);
-    next(d, &t);
-    while (t.type != OBJ_END) {
-        if (t.type != STRING) fail(d, "object key string", &t);
-        lua_pushlstring(d->L, t.text, t.len);
-        next(d, &t);
-        if (t.type != COLON) fail(d, "colon", &t);
-        next(d, &t);
-        push_value(d, &t);
-        lua_rawset(d->L, -3);
-        next(d, &t);
-        if (t.type == OBJ_END) break;
-        if (t.type != COMMA) fail(d, "comma or object end", &t);
-        next(d, &t);
-        if (t.type == OBJ_END) fail(d, "object key string", &t);
-    }
-    d->depth--;
-}
-
-/* Pushes the read-only metatable that all marked arrays share. */
-static void push_array_metatable(lua_State *L) {
-    static const char key; /* its address is the key in the registry */
-    luaL_checkstack(L, 6, "nested arrays");
-    lua_pushlightuserdata(L, (void *)&key);
-    lua_rawget(L, LUA_REGISTRYINDEX);
-    if (!lua_isnil(L, -1)) return;
-    lua_pop(L, 1);
-    lua_createtable(L, 0, 1);
-    lua_pushboolean(L, 1);
-    lua_setfield(L, -2, JSON_ARRAY_MARK);
-    frozen_make(L);
-    lua_pushlightuserdata(L, (void *)&key);
-    lua_pushvalue(L, -2);
-    lua_rawset(L, LUA_REGISTRYINDEX);
-}
-
-static void push_array(struct decoder *d) {
-    struct token t;
-    go_down(d);
-    lua_newtable(d->L);
-    if (d->settings->marks_arrays) {
-        push_array_metatable(d->L);
-        lua_setmetatable(d->L, -2);
-    }
-    next(d, &t);
-    for (int i = 1; t.type != ARR_END; i++) {
-        push_value(d, &t);
-        lua_rawseti(d->L, -2, i);
-        next(d, &t);
-        if (t.type == ARR_END) break;
-        if (t.type != COMMA) fail(d, "comma or array end", &t);
-        next(d, &t);
-        if (t.type == ARR_END) fail(d, "value", &t);
-    }
-    d->depth--;
-}
-
-static void push_value(struct decoder *d, struct token *t) {
-    vm_tick(d->L);
-    switch (t->type) {
-    case STRING: lua_pushlstring(d->L, t->text, t->len); break;
-    case NUMBER: lua_pushnumber(d->L, t->number); break;
-    case BOOLEAN: lua_pushboolean(d->L, t->number != 0); break;
-    case NULL_VALUE: lua_pushlightuserdata(d->L, NULL); break;
-    case OBJ_BEGIN: push_object(d); break;
-    case ARR_BEGIN: push_array(d); break;
-    default: fail(d, "value", t);
-    }
-}
-
-void json_decode(lua_State *L, const struct json_settings *settings, int index) {
+void cjson_decode(lua_State *L, const int *settings, int array_metatable_index) {
     size_t len;
-    struct decoder d = {.L = L, .settings = settings};
-    d.begin = d.at = lua_tolstring(L, index, &len);
-    if (len >= 2 && (d.begin[0] == 0 || d.begin[1] == 0))
-        luaL_error(L, "JSON parser does not support UTF-16 or UTF-32");
-    text_begin(&d.scratch, L);
-    struct token t;
-    next(&d, &t);
-    push_value(&d, &t);
-    next(&d, &t);
-    if (t.type != END) fail(&d, "the end", &t);
+    const char *at = luaL_checklstring(L, 1, &len);
+    if (len > 1 && strnlen(at, 2) < 2) luaL_error(L, "JSON parser does not support UTF-16 or UTF-32");
+    char buffer[1024];
+    struct reader r = {.L = L, .text = at, .settings = settings, .state = AT_VALUE};
+    text_begin_in(&r.unescaped, L, buffer, sizeof(buffer));
+    for (unsigned values = 0;;) {
+        enum token token;
+        while ((token = token_by_first_byte[(uint8_t)*at]) == SPACE)
+            at++;
+        if (token == WORD) token = identify(&r, at);
+        if (!(states[r.state].tokens >> token & 1)) reject(&r, at, token);
+        switch (token) {
+        case STRING:
+            at = read_string(&r, at);
+            if (r.state != AT_FIRST_KEY && r.state != AT_KEY) break;
+            r.state = AFTER_KEY;
+            continue;
+        case NUMBER: at = read_number(&r, at); break;
+        case BOOLEAN:
+            lua_pushboolean(L, *at == 't');
+            at += *at == 't' ? 4 : 5;
+            break;
+        case NIL:
+            lua_pushlightuserdata(L, NULL);
+            at += 4;
+            break;
+        case ARRAY:
+        case OBJECT: open_table(&r, at++, token == ARRAY, array_metatable_index); continue;
+        case ARRAY_END:
+        case OBJECT_END:
+            r.next_index = --r.depth && lua_istable(L, -2) ? (int)lua_objlen(L, -2) + 1 : 0;
+            at++;
+            break;
+        case COLON:
+        case COMMA:
+            r.state = r.state == AFTER_MEMBER ? AT_KEY : AT_VALUE;
+            at++;
+            continue;
+        default: must(token == END && r.depth == 0); return;
+        }
+        r.state = store(&r);
+        if (++values % 64 == 0) vm_tick(L);
+    }
 }

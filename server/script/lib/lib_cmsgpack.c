@@ -1,178 +1,127 @@
-/* cmsgpack: MessagePack, compatible with lua-cmsgpack 0.4.
+/* The cmsgpack library. Each MessagePack item begins with a head: a family and one number, which is a value,
+ * the bits of a float, or a length.
  *
- *      pack      numbers in their smallest form, strings as str, tables with keys 1 … n as arrays,
- *                other tables as maps
- *      unpack    all values of a string, or some of them and the offset of the next
+ *      short form:  tag + number            long forms:  tag, number in 1, 2, 4 or 8 big-endian bytes
  *
- * Tables nested deeper than 16 levels are packed as nil, as are values of other types. */
+ * Packing writes a head for each step of a visit (visit.h). Unpacking reads heads in one loop, with the
+ * unfinished tables on the Lua stack. As in Redis, the bin and ext families are refused. */
 #include "server/script/lib/libraries.h"
-#include "server/script/lib/order.h"
-#include "server/script/lua/text.h"
+#include "server/script/lib/visit.h"
 #include "server/script/lua/vm.h"
-#include <math.h>
+#include <endian.h>
 
-#define NESTING_MAX 16
+#define PACK_DEPTH_MAX 16 /* a deeper table is packed as nil, which also ends cycles */
+
+enum family { REFUSED, NIL, BOOLEAN, UNSIGNED, SIGNED, FLOAT32, FLOAT64, STRING, ARRAY, MAP };
+
+/* By tag. The number of a short form, whose width is 0, is its tag minus `base`. */
+static const struct form {
+    uint8_t family, width;
+    uint16_t base;
+} forms[256] = {[0x00 ... 0x7f] = {UNSIGNED, 0, 0},
+                [0x80 ... 0x8f] = {MAP, 0, 0x80},
+                [0x90 ... 0x9f] = {ARRAY, 0, 0x90},
+                [0xa0 ... 0xbf] = {STRING, 0, 0xa0},
+                [0xc0] = {NIL, 0, 0xc0},
+                [0xc2 ... 0xc3] = {BOOLEAN, 0, 0xc2},
+                [0xca] = {FLOAT32, 4, 0},
+                [0xcb] = {FLOAT64, 8, 0},
+                [0xcc] = {UNSIGNED, 1, 0},
+                [0xcd] = {UNSIGNED, 2, 0},
+                [0xce] = {UNSIGNED, 4, 0},
+                [0xcf] = {UNSIGNED, 8, 0},
+                [0xd0] = {SIGNED, 1, 0},
+                [0xd1] = {SIGNED, 2, 0},
+                [0xd2] = {SIGNED, 4, 0},
+                [0xd3] = {SIGNED, 8, 0},
+                [0xd9] = {STRING, 1, 0},
+                [0xda] = {STRING, 2, 0},
+                [0xdb] = {STRING, 4, 0},
+                [0xdc] = {ARRAY, 2, 0},
+                [0xdd] = {ARRAY, 4, 0},
+                [0xde] = {MAP, 2, 0},
+                [0xdf] = {MAP, 4, 0},
+                [0xe0 ... 0xff] = {SIGNED, 0, 0x100}};
+
+/* By family: how many numbers the short form holds, its base, and the tag of the narrowest long form. */
+static const struct {
+    uint8_t short_count, base, long_tag;
+} families[] = {[NIL] = {1, 0xc0, 0},        [BOOLEAN] = {2, 0xc2, 0},   [UNSIGNED] = {128, 0, 0xcc},
+                [SIGNED] = {32, 0, 0xd0},    [FLOAT32] = {0, 0, 0xca},   [FLOAT64] = {0, 0, 0xcb},
+                [STRING] = {32, 0xa0, 0xd9}, [ARRAY] = {16, 0x90, 0xdc}, [MAP] = {16, 0x80, 0xde}};
+
+union real {
+    float narrow;
+    double wide;
+    uint32_t narrow_bits;
+    uint64_t wide_bits;
+};
 
 /* --- packing --- */
 
-/* Writes a type byte and a big-endian number of `bytes` bytes. */
-static void put_head(struct text *out, unsigned char type, uint64_t n, int bytes) {
-    char *at = text_reserve(out, (size_t)bytes + 1);
-    *at++ = (char)type;
-    for (int i = bytes - 1; i >= 0; i--)
-        *at++ = (char)(n >> (8 * i));
-    out->len += (size_t)bytes + 1;
-}
-
-static void put_string(struct text *out, const char *s, size_t len) {
-    if (len < 32)
-        text_char(out, (char)(0xA0 | len));
-    else if (len <= 0xFF)
-        put_head(out, 0xD9, len, 1);
-    else if (len <= 0xFFFF)
-        put_head(out, 0xDA, len, 2);
-    else
-        put_head(out, 0xDB, len, 4);
-    text_add(out, s, len);
-}
-
-static void put_integer(struct text *out, int64_t n) {
-    if (n >= 0) {
-        if (n <= 127)
-            text_char(out, (char)n);
-        else if (n <= 0xFF)
-            put_head(out, 0xCC, (uint64_t)n, 1);
-        else if (n <= 0xFFFF)
-            put_head(out, 0xCD, (uint64_t)n, 2);
-        else if (n <= 0xFFFFFFFFll)
-            put_head(out, 0xCE, (uint64_t)n, 4);
-        else
-            put_head(out, 0xCF, (uint64_t)n, 8);
-    } else if (n >= -32) {
-        text_char(out, (char)n);
-    } else if (n >= INT8_MIN) {
-        put_head(out, 0xD0, (uint64_t)n, 1);
-    } else if (n >= INT16_MIN) {
-        put_head(out, 0xD1, (uint64_t)n, 2);
-    } else if (n >= INT32_MIN) {
-        put_head(out, 0xD2, (uint64_t)n, 4);
-    } else {
-        put_head(out, 0xD3, (uint64_t)n, 8);
-    }
-}
-
-static void put_number(struct text *out, double n) {
-    if (n >= -0x1p63 && n < 0x1p63 && n == (double)(int64_t)n) {
-        put_integer(out, (int64_t)n);
+/* Uses the shortest form. A SIGNED number is negative. */
+static inline void write_head(struct text *out, enum family family, uint64_t number) {
+    uint64_t magnitude = family == SIGNED ? ~number : number;
+    char *to = text_reserve(out, 1 + sizeof(number));
+    out->len++;
+    if (magnitude < families[family].short_count) {
+        *to = (char)(families[family].base + number);
         return;
     }
-    float small = (float)n;
-    uint64_t bits = 0;
-    if ((double)small == n) {
-        uint32_t bits32;
-        memcpy(&bits32, &small, sizeof(bits32));
-        put_head(out, 0xCA, bits32, 4);
-    } else {
-        memcpy(&bits, &n, sizeof(bits));
-        put_head(out, 0xCB, bits, 8);
-    }
+    int tag = families[family].long_tag;
+    while (forms[tag].width < 8 && magnitude >> (8 * forms[tag].width - (family == SIGNED)))
+        tag++;
+    must(forms[tag].family == family && forms[tag].width > 0);
+    *to = (char)tag;
+    number = htobe64(number << (64 - 8 * forms[tag].width));
+    memcpy(to + 1, &number, sizeof(number));
+    out->len += forms[tag].width;
 }
 
-/* Whether the keys are exactly 1 … n. An empty table is an array. */
-static bool is_array(lua_State *L) {
-    double max = 0, count = 0;
-    for (lua_pushnil(L); lua_next(L, -2); count++) {
-        lua_pop(L, 1);
-        double key = lua_type(L, -1) == LUA_TNUMBER ? lua_tonumber(L, -1) : 0;
-        if (key <= 0 || floor(key) != key) {
-            lua_pop(L, 1);
-            return false;
-        }
-        if (key > max) max = key;
-    }
-    return max == count;
-}
-
-static void put_top(lua_State *L, struct text *out, int level);
-
-static void put_array(lua_State *L, struct text *out, int level) {
-    size_t len = lua_objlen(L, -1);
-    if (len <= 15)
-        text_char(out, (char)(0x90 | len));
-    else if (len <= 0xFFFF)
-        put_head(out, 0xDC, len, 2);
-    else
-        put_head(out, 0xDD, len, 4);
-    for (size_t i = 1; i <= len; i++) {
-        lua_rawgeti(L, -1, (int)i);
-        put_top(L, out, level + 1);
-    }
-}
-
-static void put_map(lua_State *L, struct text *out, int level) {
-    size_t len = 0;
-    for (lua_pushnil(L); lua_next(L, -2); lua_pop(L, 1))
-        len++;
-    if (len <= 15)
-        text_char(out, (char)(0x80 | len));
-    else if (len <= 0xFFFF)
-        put_head(out, 0xDE, len, 2);
-    else
-        put_head(out, 0xDF, len, 4);
-    struct order order;
-    int table = lua_gettop(L);
-    if (order_begin(&order, L)) {
-        for (int i = 0; i < order.count; i++) {
-            order_push(&order, L, table, i);
-            lua_insert(L, -2);
-            put_top(L, out, level + 1);
-            put_top(L, out, level + 1);
-        }
-        lua_pop(L, 1);
-        return;
-    }
-    lua_pop(L, 1);
-    for (lua_pushnil(L); lua_next(L, -2);) {
-        lua_pushvalue(L, -2);
-        put_top(L, out, level + 1);
-        put_top(L, out, level + 1);
-    }
-}
-
-/* Pops and packs the top value. */
-static void put_top(lua_State *L, struct text *out, int level) {
-    vm_tick(L);
-    luaL_checkstack(L, 6, "in function lua_cmsgpack pack");
-    switch (lua_type(L, -1)) {
-    case LUA_TSTRING: {
+static void write_item(struct text *out, struct visit *v) {
+    lua_State *L = v->L;
+    int type = lua_type(L, -1);
+    if (type == LUA_TSTRING) {
         size_t len;
-        const char *s = lua_tolstring(L, -1, &len);
-        put_string(out, s, len);
-        break;
-    }
-    case LUA_TBOOLEAN: text_char(out, (char)(lua_toboolean(L, -1) ? 0xC3 : 0xC2)); break;
-    case LUA_TNUMBER: put_number(out, lua_tonumber(L, -1)); break;
-    case LUA_TTABLE:
-        if (level == NESTING_MAX)
-            text_char(out, (char)0xC0);
-        else if (is_array(L))
-            put_array(L, out, level);
+        const char *bytes = lua_tolstring(L, -1, &len);
+        write_head(out, STRING, len);
+        text_add(out, bytes, len);
+    } else if (type == LUA_TNUMBER) {
+        double n = lua_tonumber(L, -1);
+        if (n >= -0x1p63 && n < 0x1p63 && n == (double)(int64_t)n)
+            write_head(out, n < 0 ? SIGNED : UNSIGNED, (uint64_t)(int64_t)n);
+        else if (n == (double)(float)n)
+            write_head(out, FLOAT32, (union real){.narrow = (float)n}.narrow_bits);
         else
-            put_map(L, out, level);
-        break;
-    default: text_char(out, (char)0xC0);
+            write_head(out, FLOAT64, (union real){.wide = n}.wide_bits);
+    } else if (type == LUA_TTABLE && v->depth < PACK_DEPTH_MAX) {
+        luaL_checkstack(L, VISIT_LEVEL_SLOTS, "too many arguments");
+        struct visit_survey survey = visit_survey(L);
+        bool is_list = survey.indexes == survey.keys && survey.index_max == survey.keys;
+        write_head(out, is_list ? ARRAY : MAP, (uint64_t)survey.keys);
+        if (is_list)
+            visit_enter_array(v, survey.keys);
+        else
+            visit_enter_map(v, survey);
+        return;
+    } else {
+        write_head(out, type == LUA_TBOOLEAN ? BOOLEAN : NIL, type == LUA_TBOOLEAN && lua_toboolean(L, -1));
     }
     lua_pop(L, 1);
 }
 
-static int msgpack_pack(lua_State *L) {
+static int pack(lua_State *L) {
     int count = lua_gettop(L);
+    luaL_argcheck(L, count > 0, 0, "MessagePack pack needs input.");
+    char buffer[1024];
     struct text out;
-    if (count == 0) return luaL_argerror(L, 0, "MessagePack pack needs input.");
-    text_begin(&out, L);
-    for (int i = 1; i <= count; i++) {
-        lua_pushvalue(L, i);
-        put_top(L, &out, 0);
+    struct visit visit;
+    text_begin_in(&out, L, buffer, sizeof(buffer));
+    visit_begin(&visit, L);
+    for (int arg = 1; arg <= count; arg++) {
+        lua_pushvalue(L, arg);
+        for (enum visit_step step = VISIT_VALUE; step != VISIT_DONE; step = visit_next(&visit))
+            if (step == VISIT_VALUE || step == VISIT_KEY) write_item(&out, &visit);
     }
     text_push(&out);
     return 1;
@@ -181,143 +130,115 @@ static int msgpack_pack(lua_State *L) {
 /* --- unpacking --- */
 
 struct input {
-    lua_State *L;
-    const unsigned char *at, *end;
+    const char *at, *end;
 };
 
-static void need(struct input *in, uint64_t bytes) {
-    if ((uint64_t)(in->end - in->at) < bytes) luaL_error(in->L, "Missing bytes in input.");
+struct unfinished {
+    uint64_t missing; /* items: an entry of a map is two */
+    int next_index;   /* 0 in a map */
+};
+
+static inline const char *consume(lua_State *L, struct input *in, uint64_t bytes) {
+    if (bytes > (uint64_t)(in->end - in->at)) luaL_error(L, "Missing bytes in input.");
+    in->at += bytes;
+    return in->at - bytes;
 }
 
-static uint64_t take(struct input *in, int bytes) {
-    uint64_t n = 0;
-    need(in, (uint64_t)bytes);
-    for (int i = 0; i < bytes; i++)
-        n = n << 8 | *in->at++;
-    return n;
-}
-
-static void push_next(struct input *in);
-
-static void push_string(struct input *in, uint64_t len) {
-    need(in, len);
-    lua_pushlstring(in->L, (const char *)in->at, (size_t)len);
-    in->at += len;
-}
-
-static void push_array(struct input *in, uint64_t len) {
-    lua_newtable(in->L);
-    for (uint64_t i = 1; i <= len; i++) {
-        push_next(in);
-        lua_rawseti(in->L, -2, (int)i);
+/* Pushes a scalar or an empty table, and returns what the table lacks. */
+static struct unfinished read_item(lua_State *L, struct input *in) {
+    uint8_t tag = (uint8_t)*consume(L, in, 1);
+    struct form form = forms[tag];
+    uint64_t number = (uint64_t)tag - form.base;
+    if (form.width) {
+        const char *byte = consume(L, in, form.width);
+        for (number = form.family == SIGNED && *byte & 0x80 ? UINT64_MAX : 0; byte < in->at; byte++)
+            number = number << 8 | (uint8_t)*byte;
     }
-}
-
-static void push_map(struct input *in, uint64_t len) {
-    lua_newtable(in->L);
-    for (uint64_t i = 0; i < len; i++) {
-        push_next(in);
-        push_next(in);
-        lua_settable(in->L, -3);
+    switch (form.family) {
+    case NIL: lua_pushnil(L); break;
+    case BOOLEAN: lua_pushboolean(L, (int)number); break;
+    case UNSIGNED: /* from 2^63 on, it turns negative in Redis too */
+    case SIGNED: lua_pushnumber(L, (double)(int64_t)number); break;
+    case FLOAT32: lua_pushnumber(L, (double)(union real){.narrow_bits = (uint32_t)number}.narrow); break;
+    case FLOAT64: lua_pushnumber(L, (union real){.wide_bits = number}.wide); break;
+    case STRING: lua_pushlstring(L, consume(L, in, number), number); break;
+    case ARRAY: lua_newtable(L); return (struct unfinished){number, 1};
+    case MAP: lua_newtable(L); return (struct unfinished){2 * number, 0};
+    default: luaL_error(L, "Bad data format in input.");
     }
+    return (struct unfinished){0};
 }
 
-static void push_float(struct input *in, int bytes) {
-    uint64_t bits = take(in, bytes);
-    double n;
-    if (bytes == 4) {
-        uint32_t bits32 = (uint32_t)bits;
-        float small;
-        memcpy(&small, &bits32, sizeof(small));
-        n = (double)small;
-    } else {
-        memcpy(&n, &bits, sizeof(n));
-    }
-    lua_pushnumber(in->L, n);
-}
-
-static void push_next(struct input *in) {
-    lua_State *L = in->L;
-    vm_tick(L);
-    vm_check_stack(L);
-    luaL_checkstack(L, 6, "too many return values at once; use unpack_one or unpack_limit instead.");
-    unsigned char type = (unsigned char)take(in, 1);
-    switch (type) {
-    case 0xC0: lua_pushnil(L); return;
-    case 0xC2:
-    case 0xC3: lua_pushboolean(L, type == 0xC3); return;
-    case 0xCA: push_float(in, 4); return;
-    case 0xCB: push_float(in, 8); return;
-    case 0xCC: lua_pushnumber(L, (double)take(in, 1)); return;
-    case 0xCD: lua_pushnumber(L, (double)take(in, 2)); return;
-    case 0xCE: lua_pushnumber(L, (double)take(in, 4)); return;
-    case 0xCF: lua_pushnumber(L, (double)(int64_t)take(in, 8)); return; /* signed, as in lua-cmsgpack */
-    case 0xD0: lua_pushnumber(L, (int8_t)take(in, 1)); return;
-    case 0xD1: lua_pushnumber(L, (int16_t)take(in, 2)); return;
-    case 0xD2: lua_pushnumber(L, (int32_t)take(in, 4)); return;
-    case 0xD3: lua_pushnumber(L, (double)(int64_t)take(in, 8)); return;
-    case 0xD9: push_string(in, take(in, 1)); return;
-    case 0xDA: push_string(in, take(in, 2)); return;
-    case 0xDB: push_string(in, take(in, 4)); return;
-    case 0xDC: push_array(in, take(in, 2)); return;
-    case 0xDD: push_array(in, take(in, 4)); return;
-    case 0xDE: push_map(in, take(in, 2)); return;
-    case 0xDF: push_map(in, take(in, 4)); return;
-    default: break;
-    }
-    if (type < 0x80 || type >= 0xE0)
-        lua_pushnumber(L, (int8_t)type);
-    else if (type < 0x90)
-        push_map(in, type & 15);
-    else if (type < 0xA0)
-        push_array(in, type & 15);
-    else if (type < 0xC0)
-        push_string(in, type & 31);
-    else
-        luaL_error(L, "Bad data format in input.");
-}
-
-/* Unpacks up to `limit` values (0: all) from `offset`. With a limit, the first result is the offset of the
- * next value, or -1. */
-static int unpack_some(lua_State *L, int limit, int offset) {
-    size_t len;
-    const char *s = luaL_checklstring(L, 1, &len);
-    if (offset < 0 || limit < 0)
-        return luaL_error(L, "Invalid request to unpack with offset of %d and limit of %d.", offset,
-                          (int)len);
-    if ((size_t)offset > len)
-        return luaL_error(L, "Start offset %d greater than input length %d.", offset, (int)len);
-    struct input in = {L, (const unsigned char *)s + offset, (const unsigned char *)s + len};
-    lua_settop(L, 1);
+/* Pushes up to `limit` values, and returns their count. */
+static int read_values(lua_State *L, struct input *in, lua_Integer limit) {
+    struct unfinished table = {0}, buffer[PACK_DEPTH_MAX];
+    struct text outer; /* a stack of what encloses `table` */
+    text_begin_in(&outer, L, buffer, sizeof(buffer));
     int count = 0;
-    if (limit) lua_pushnil(L);
-    for (; in.at < in.end && (limit == 0 || count < limit); count++)
-        push_next(&in);
-    if (limit == 0) return count;
-    lua_pushinteger(L, in.at == in.end ? -1 : (const char *)in.at - s);
-    lua_replace(L, 2);
-    return count + 1;
+    for (unsigned items = 1; table.missing || (count < limit && in->at < in->end); items++) {
+        if (items % 64 == 0) vm_tick(L);
+        struct unfinished item = read_item(L, in);
+        if (item.missing || !table.missing)
+            luaL_checkstack(L, 3, "too many return values at once; use unpack_one or unpack_limit instead.");
+        if (item.missing) {
+            text_add(&outer, &table, sizeof(table));
+            table = item;
+            continue;
+        }
+        while (table.missing) { /* an item can complete its table, which is then an item itself */
+            if (table.next_index)
+                lua_rawseti(L, -2, table.next_index++);
+            else if (table.missing % 2)
+                lua_rawset(L, -3);
+            if (--table.missing) break;
+            outer.len -= sizeof(table);
+            memcpy(&table, outer.ptr + outer.len, sizeof(table));
+        }
+        count += !table.missing;
+    }
+    return count;
 }
 
-static int msgpack_unpack(lua_State *L) {
-    return unpack_some(L, 0, 0);
+static struct input input_of(lua_State *L) {
+    size_t len;
+    const char *bytes = luaL_checklstring(L, 1, &len);
+    return (struct input){bytes, bytes + len};
 }
-static int msgpack_unpack_one(lua_State *L) {
-    return unpack_some(L, 1, luaL_optint(L, 2, 0));
+
+static int unpack(lua_State *L) {
+    struct input in = input_of(L);
+    return read_values(L, &in, PTRDIFF_MAX);
 }
-static int msgpack_unpack_limit(lua_State *L) {
-    int limit = luaL_checkint(L, 2);
-    return unpack_some(L, limit, luaL_optint(L, 3, 0));
+
+/* The first result is the offset of the next value, or -1 at the end. */
+static int unpack_part(lua_State *L, lua_Integer limit, int offset_arg) {
+    lua_Integer offset = luaL_optinteger(L, offset_arg, 0);
+    if (limit == 0 && offset == 0) return unpack(L);
+    struct input all = input_of(L);
+    int len = (int)(all.end - all.at);
+    if (offset < 0 || limit < 0) /* Redis's message gives the length as the limit */
+        return luaL_error(L, "Invalid request to unpack with offset of %d and limit of %d.", (int)offset,
+                          len);
+    if (offset > len) return luaL_error(L, "Start offset %d greater than input length %d.", (int)offset, len);
+    struct input rest = {all.at + offset, all.end};
+    int results = 1 + read_values(L, &rest, limit);
+    lua_pushinteger(L, rest.at < rest.end ? rest.at - all.at : -1);
+    lua_insert(L, -results);
+    return results;
+}
+
+static int unpack_one(lua_State *L) {
+    return unpack_part(L, 1, 2);
+}
+
+static int unpack_limit(lua_State *L) {
+    return unpack_part(L, luaL_checkinteger(L, 2), 3);
 }
 
 void lib_cmsgpack_open(lua_State *L) {
-    static const luaL_Reg functions[] = {{"pack", msgpack_pack},
-                                         {"unpack", msgpack_unpack},
-                                         {"unpack_one", msgpack_unpack_one},
-                                         {"unpack_limit", msgpack_unpack_limit},
-                                         {NULL, NULL}};
-    lua_newtable(L);
-    luaL_register(L, NULL, functions);
+    static const luaL_Reg functions[] = {
+        {"pack", pack}, {"unpack", unpack}, {"unpack_one", unpack_one}, {"unpack_limit", unpack_limit}, {0}};
+    luaL_newlib(L, functions);
     lua_pushliteral(L, "cmsgpack");
     lua_setfield(L, -2, "_NAME");
     lua_pushliteral(L, "lua-cmsgpack 0.4.0");

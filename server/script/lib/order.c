@@ -26,48 +26,23 @@ static int compare(const void *a, const void *b) {
     return x->len < y->len ? -1 : x->len > y->len;
 }
 
-bool order_begin(struct order *o, lua_State *L) {
-    int count = 0, texts = 0;
+void order_keys(lua_State *L, struct order_key *keys) {
+    size_t count = 0, texts = 0;
     for (lua_pushnil(L); lua_next(L, -2); lua_pop(L, 1)) {
-        int type = lua_type(L, -2);
-        if (type != LUA_TSTRING && type != LUA_TNUMBER) {
-            lua_pop(L, 2);
-            lua_pushnil(L);
-            return false;
-        }
-        texts += type == LUA_TSTRING;
-        count++;
-    }
-    o->count = count;
-    if (count <= ORDER_OWN) {
-        o->keys = o->own;
-        lua_pushnil(L);
-    } else {
-        o->keys = lua_newuserdata(L, (size_t)count * sizeof(*o->keys));
-    }
-    uint32_t places = 1;
-    while (places < (uint32_t)texts)
-        places *= 2;
-    struct order_key *key = o->keys;
-    for (lua_pushnil(L); lua_next(L, -3); lua_pop(L, 1), key++) {
+        struct order_key *key = &keys[count++];
         *key = (struct order_key){0};
         if (lua_type(L, -2) == LUA_TNUMBER) {
             key->number = lua_tonumber(L, -2);
         } else {
             key->text = lua_tolstring(L, -2, &key->len);
-            key->slot = hash_text(key->text, key->len) & (places - 1);
+            texts++;
         }
     }
-    if (count > 1 && count <= SORTED_MAX) qsort(o->keys, (size_t)count, sizeof(*o->keys), compare);
-    return true;
-}
-
-void order_push(const struct order *o, lua_State *L, int table, int i) {
-    const struct order_key *key = &o->keys[i];
-    if (key->text)
-        lua_pushlstring(L, key->text, key->len);
-    else
-        lua_pushnumber(L, key->number);
-    lua_pushvalue(L, -1);
-    lua_rawget(L, table);
+    if (count < 2 || count > SORTED_MAX) return;
+    uint32_t places = 1;
+    while (places < texts)
+        places *= 2;
+    for (size_t i = 0; i < count; i++)
+        keys[i].slot = hash_text(keys[i].text, keys[i].len) & (places - 1);
+    qsort(keys, count, sizeof(*keys), compare);
 }

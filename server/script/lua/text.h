@@ -15,6 +15,12 @@ struct text {
 
 /* Pushes one stack slot, which must stay while the text is in use. */
 void text_begin(struct text *t, lua_State *L);
+/* As text_begin, but allocates nothing until the text outgrows the borrowed `buffer`. */
+static inline void text_begin_in(struct text *t, lua_State *L, void *buffer, size_t size) {
+    text_begin(t, L);
+    t->ptr = buffer;
+    t->cap = size;
+}
 /* Reserves `more` bytes; raises an error if memory runs out. */
 void text_grow(struct text *t, size_t more);
 static inline char *text_reserve(struct text *t, size_t more) {

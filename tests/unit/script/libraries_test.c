@@ -112,11 +112,36 @@ static void key_order_is_deterministic(void **state) {
              "55"});
 }
 
+#define NESTED(depth) "('[{\"a\":'):rep(" #depth " / 2) .. 1 .. ('}]'):rep(" #depth " / 2)"
+
+static void nesting_is_limited(void **state) {
+    TRY({"cjson.encode(cjson.decode(" NESTED(1000) ")) == " NESTED(1000), "true"},
+        {"cjson.encode({cjson.decode(" NESTED(1000) ")})", "Cannot serialise, excessive nesting (1001)"},
+        {"cjson.decode(" NESTED(1002) ")", "Found too many nested data structures (1001) at character 3001"},
+        {"cjson.decode_max_depth(1e6) and pcall(cjson.decode, " NESTED(20000) ")", "false"},
+        {"#cmsgpack.pack(cmsgpack.unpack(('\\145'):rep(3000) .. 1))", "17"},
+        {"pcall(cmsgpack.unpack, ('\\145'):rep(20000) .. 1)", "false"});
+}
+
+/* The growing output starts collections, which must not take entries from under the encoder. */
+static void weak_table_is_encoded_whole(void **state) {
+    TRY({"(function() local t, long, count = {}, ('x'):rep(50000), 0 "
+         "for i = 1, 200 do t['key' .. i] = {long} end collectgarbage() "
+         "for _ in pairs(cmsgpack.unpack(cmsgpack.pack(setmetatable(t, {__mode = 'v'})))) do "
+         "count = count + 1 end return count end)()",
+         "200"});
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(json),    cmocka_unit_test(messagepack),
-        cmocka_unit_test(structs), cmocka_unit_test(patterns),
-        cmocka_unit_test(bits),    cmocka_unit_test(key_order_is_deterministic),
+        cmocka_unit_test(json),
+        cmocka_unit_test(messagepack),
+        cmocka_unit_test(structs),
+        cmocka_unit_test(patterns),
+        cmocka_unit_test(bits),
+        cmocka_unit_test(key_order_is_deterministic),
+        cmocka_unit_test(nesting_is_limited),
+        cmocka_unit_test(weak_table_is_encoded_whole),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
