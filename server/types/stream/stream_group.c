@@ -1,7 +1,11 @@
-/* How far has a group read? Its counter says how many entries, of all that were ever added, precede what it
- * reads next. Deletions in the middle make a counter wrong, so it is kept only where no deleted entry can lie
- * ahead of the group; otherwise it is looked for anew, which succeeds at the ends of the stream: there the
- * number of entries added, and the length, tell it. */
+/* How far has a group read? Its position divides all entries that were ever added into those read and the
+ * lag, so either number gives the other. One rule says when they are known: a count holds only for a part of
+ * the stream that has lost no entry. Such a part can be counted in three ways:
+ *
+ *      the part after                  has
+ *      the last id                     no entries
+ *      the first entry, or before it   what the length says
+ *      a group's position              what the group's counter leaves */
 #include "server/types/stream/stream_group.h"
 #include "common/base/panic.h"
 #include "common/base/slab.h"
@@ -10,29 +14,30 @@
 
 /* --- how far --- */
 
-/* Whether an entry that was deleted may come after `id`. */
-static bool may_have_gaps_after(const struct stream *s, struct stream_id id) {
-    if (s->length == 0 || stream_id_less(s->max_deleted_id, s->first_id)) return false;
-    return !stream_id_less(s->max_deleted_id, id);
+/* Whether neither trimming nor deletion has reached `id` or a later id. */
+static bool is_intact_from(const struct stream *s, struct stream_id id) {
+    return s->length && !stream_id_less(id, s->first_id) && stream_id_less(s->max_deleted_id, id);
+}
+
+static bool counter_holds(const struct stream *s, const struct stream_group *g) {
+    return g->entries_read != STREAM_READ_UNKNOWN && is_intact_from(s, g->last_id);
+}
+
+/* Counts the entries after `id` without a group's counter; false if that is not possible. */
+static bool count_after(const struct stream *s, struct stream_id id, int64_t *count) {
+    bool by_length = is_intact_from(s, s->first_id) && !stream_id_less(s->first_id, id);
+    *count = by_length ? (int64_t)s->length - stream_id_eq(id, s->first_id) : 0;
+    return by_length || s->length == 0 || stream_id_eq(id, s->last_id);
+}
+
+/* Turns the entries on one side of a position into those on the other side. */
+static int64_t other_side(const struct stream *s, int64_t count) {
+    return (int64_t)(s->entries_added - (uint64_t)count);
 }
 
 int64_t stream_count_up_to(const struct stream *s, struct stream_id id) {
-    int64_t added = (int64_t)s->entries_added;
-    if (added == 0) return 0;
-    bool ahead = stream_id_less(s->last_id, id);
-    if (s->length == 0 && !ahead) return added;
-    if (!stream_id_is_zero(id) && stream_id_less(id, s->max_deleted_id)) return STREAM_READ_UNKNOWN;
-    if (stream_id_eq(id, s->last_id)) return added;
-    if (ahead) return STREAM_READ_UNKNOWN;
-    /* all that is left is without gaps if what was deleted came before it */
-    bool gapless = stream_id_is_zero(s->max_deleted_id) || stream_id_less(s->max_deleted_id, s->first_id);
-    if (!gapless || stream_id_less(s->first_id, id)) return STREAM_READ_UNKNOWN;
-    return (int64_t)(s->entries_added - s->length + stream_id_eq(id, s->first_id));
-}
-
-/* Entries that the group never read may have been trimmed away, and then its counter is too low. */
-static bool is_before_first(const struct stream *s, const struct stream_group *g) {
-    return stream_id_less(g->last_id, s->first_id);
+    int64_t after;
+    return count_after(s, id, &after) ? other_side(s, after) : STREAM_READ_UNKNOWN;
 }
 
 bool stream_group_needs_cap(const struct stream *s, const struct stream_group *g) {
@@ -40,27 +45,16 @@ bool stream_group_needs_cap(const struct stream *s, const struct stream_group *g
 }
 
 void stream_group_advance(const struct stream *s, struct stream_group *g, struct stream_id id) {
-    if (g->entries_read != STREAM_READ_UNKNOWN && !is_before_first(s, g) &&
-        !may_have_gaps_after(s, g->last_id))
-        g->entries_read = (int64_t)((uint64_t)g->entries_read + 1); /* Redis goes round, too */
-    else if (s->entries_added)
-        g->entries_read = stream_count_up_to(s, id);
+    int64_t one_more = (int64_t)((uint64_t)g->entries_read + 1); /* Redis goes round, too */
+    g->entries_read = counter_holds(s, g) ? one_more : stream_count_up_to(s, id);
     if (stream_group_needs_cap(s, g)) g->entries_read = (int64_t)s->entries_added;
     g->last_id = id;
 }
 
 bool stream_group_lag(const struct stream *s, const struct stream_group *g, int64_t *lag) {
-    *lag = 0;
-    if (s->entries_added == 0 || s->length == 0) return true;
-    if (is_before_first(s, g) && stream_id_less(s->max_deleted_id, s->first_id)) {
-        *lag = (int64_t)s->length;
-        return true;
-    }
-    int64_t read = g->entries_read;
-    if (read == STREAM_READ_UNKNOWN || may_have_gaps_after(s, g->last_id))
-        read = stream_count_up_to(s, g->last_id);
-    if (read == STREAM_READ_UNKNOWN) return false;
-    *lag = (int64_t)(s->entries_added - (uint64_t)read);
+    if (!counter_holds(s, g)) return count_after(s, g->last_id, lag);
+    *lag = other_side(s, g->entries_read);
+    if (*lag < 0 && stream_group_needs_cap(s, g)) *lag = 0; /* the counter came from an older server */
     return true;
 }
 

@@ -11,6 +11,7 @@
 #include "server/keyspace/request/call.h"
 #include "server/types/stream/commands/stream_delete.h"
 #include "server/types/stream/commands/stream_idempotent.h"
+#include "server/types/stream/commands/stream_options.h"
 
 /* --- the options of XADD and XTRIM --- */
 
@@ -35,7 +36,9 @@ struct add_request {
 };
 
 /* MAXLEN or MINID at `*i`, with its threshold; moves on to that. */
-static bool parse_strategy(struct call *call, struct add_request *r, bool by_len, int *i) {
+static bool parse_strategy(struct call *call, void *request, int *i) {
+    struct add_request *r = request;
+    bool by_len = slice_is(call->argv[*i], "maxlen");
     if (r->trim.by != STREAM_TRIM_NONE)
         return call_fail(call,
                          "ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
@@ -55,9 +58,10 @@ static bool parse_strategy(struct call *call, struct add_request *r, bool by_len
     return max_len >= 0;
 }
 
-static bool parse_limit(struct call *call, struct add_request *r, int arg) {
+static bool parse_limit(struct call *call, void *request, int *at) {
+    struct add_request *r = request;
     int64_t limit;
-    if (!call_int64(call, arg, &limit)) return false;
+    if (!call_int64(call, ++*at, &limit)) return false;
     r->trim.limit = (uint64_t)limit;
     r->limited = true;
     if (limit < 0) resp_error(call->reply, "ERR The LIMIT argument must be >= 0.");
@@ -88,57 +92,68 @@ static uint64_t default_limit(const struct call *call) {
     return per_node < LIMIT_MAX / LIMIT_NODES ? per_node * LIMIT_NODES : LIMIT_MAX;
 }
 
-static bool check_options(struct call *call, struct add_request *r, bool adds) {
-    const char *error = NULL;
-    bool replayed = call_is_copied(call);
-    if (r->idempotent.arg_count && r->id_arg && r->id_kind != ID_AUTO && !replayed)
-        error = "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs";
-    else if (r->trim.limit && r->trim.by == STREAM_TRIM_NONE)
-        error = "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy";
-    else if (!adds && r->trim.by == STREAM_TRIM_NONE)
-        error = "ERR syntax error, XTRIM must be called with a trimming strategy";
-    else if (r->limited && !r->trim.whole_nodes && !replayed)
-        error = "ERR syntax error, LIMIT cannot be used without the special ~ option";
-    if (error) return call_fail(call, error);
-    if (replayed)
-        r->trim.limit = 0;
-    else if (!r->limited && r->trim.whole_nodes)
-        r->trim.limit = default_limit(call);
+static bool parse_refs(struct call *call, void *request, int *at) {
+    struct add_request *r = request;
+    r->refs_arg = *at;
+    return stream_refs_parse(call->argv[*at], &r->refs);
+}
+
+static bool parse_no_mkstream(struct call *call, void *request, int *at) {
+    ((struct add_request *)request)->no_mkstream = true;
     return true;
 }
 
-static bool parse_options(struct call *call, struct add_request *r, bool adds) {
-    *r = (struct add_request){0};
-    int i = 2;
-    for (; i < call->argc; i++) {
-        struct slice word = call->argv[i];
-        bool more = i + 1 < call->argc;
-        if (adds && slice_eq(word, SLICE("*"))) { /* the usual id, before it is compared with every option */
-            if (!parse_new_id(call, r, i)) return false;
-            break;
-        }
-        if (more && (slice_is(word, "maxlen") || slice_is(word, "minid"))) {
-            if (!parse_strategy(call, r, slice_is(word, "maxlen"), &i)) return false;
-        } else if (more && slice_is(word, "limit")) {
-            if (!parse_limit(call, r, ++i)) return false;
-        } else if (adds && slice_is(word, "nomkstream")) {
-            r->no_mkstream = true;
-        } else if (!r->refs_arg && stream_refs_parse(word, &r->refs)) {
-            r->refs_arg = i;
-        } else if (adds && idempotent_is_option(call, i)) {
-            if (!idempotent_parse(call, i, &r->idempotent)) return false;
-            i += r->idempotent.arg_count - 1;
-        } else if (adds) {
-            if (!parse_new_id(call, r, i)) return false;
-            break;
-        } else {
-            return call_fail(call, ERR_SYNTAX);
-        }
-    }
-    if (!check_options(call, r, adds)) return false;
-    int words = adds ? call->argc - r->id_arg - 1 : 0;
-    if (!adds || (r->id_arg && words >= 2 && words % 2 == 0)) return true;
-    return call_fail_arity(call);
+static bool parse_producer(struct call *call, void *request, int *at) {
+    struct add_request *r = request;
+    if (!idempotent_parse(call, *at, &r->idempotent)) return false;
+    *at += r->idempotent.arg_count - 1;
+    return true;
+}
+
+static const struct stream_option add_options[] = {
+    {"nomkstream", 0, parse_no_mkstream, false},
+    {"idmp", 2, parse_producer, false},
+    {"idmpauto", 1, parse_producer, false},
+    /* XTRIM has the rest. */
+    {"maxlen", 1, parse_strategy, false},
+    {"minid", 1, parse_strategy, false},
+    {"limit", 1, parse_limit, false},
+    {"keepref", 0, parse_refs, true},
+    {"delref", 0, parse_refs, true},
+    {"acked", 0, parse_refs, true},
+    {0},
+};
+static const struct stream_option *const trim_options = add_options + 3;
+
+static bool options_agree(struct call *call, const struct add_request *r) {
+    bool trims = r->trim.by != STREAM_TRIM_NONE, names_id = r->id_arg && r->id_kind != ID_AUTO;
+    const struct stream_requirement table[] = {
+        {!r->idempotent.arg_count || !names_id || call_is_copied(call),
+         "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs"},
+        {trims || !r->trim.limit,
+         "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy"},
+        {trims || call->spec->id == CMD_XADD,
+         "ERR syntax error, XTRIM must be called with a trimming strategy"},
+        {!r->limited || r->trim.whole_nodes || call_is_copied(call),
+         "ERR syntax error, LIMIT cannot be used without the special ~ option"},
+        {0},
+    };
+    return stream_require(call, table);
+}
+
+static bool read_xadd(struct call *call, struct add_request *r) {
+    int at = 2;
+    if (!stream_options_read(call, add_options, r, &at)) return false;
+    if (at < call->argc && !parse_new_id(call, r, at)) return false;
+    if (at > 2 && !options_agree(call, r)) return false;
+    int after_id = call->argc - at - 1;
+    return (after_id > 0 && after_id % 2 == 0) || call_fail_arity(call);
+}
+
+static bool read_xtrim(struct call *call, struct add_request *r) {
+    int at = 2;
+    if (!stream_options_read(call, trim_options, r, &at)) return false;
+    return at == call->argc ? options_agree(call, r) : call_fail(call, ERR_SYNTAX);
 }
 
 /* --- journal --- */
@@ -220,13 +235,16 @@ static struct stream *open_for_adding(struct call *call, const struct add_reques
 
 static uint64_t trim(struct call *call, const struct key_ref *ref, const struct add_request *r) {
     if (r->trim.by == STREAM_TRIM_NONE) return 0;
-    if (r->refs != STREAM_KEEPREF) return stream_trim_refs(call, ref, &r->trim, r->refs);
-    return stream_trim(stream_of(key_entry(ref)), &r->trim);
+    struct stream_trim how = r->trim;
+    if (how.whole_nodes && !r->limited) how.limit = default_limit(call);
+    if (call_is_copied(call)) how.limit = 0; /* its threshold says how far the other server got */
+    if (r->refs != STREAM_KEEPREF) return stream_trim_refs(call, ref, &how, r->refs);
+    return stream_trim(stream_of(key_entry(ref)), &how);
 }
 
 static void cmd_xadd(struct call *call) {
-    struct add_request r;
-    if (!parse_options(call, &r, true)) return;
+    struct add_request r = {0};
+    if (!read_xadd(call, &r)) return;
     if (r.id_kind == ID_GIVEN && stream_id_is_zero(r.id)) {
         resp_error(call->reply, "ERR The ID specified in XADD must be greater than 0-0");
         return;
@@ -266,8 +284,8 @@ static void cmd_xadd(struct call *call) {
 }
 
 static void cmd_xtrim(struct call *call) {
-    struct add_request r;
-    if (!parse_options(call, &r, false)) return;
+    struct add_request r = {0};
+    if (!read_xtrim(call, &r)) return;
     struct key_ref ref;
     if (!key_open_typed(call, 1, VALUE_STREAM, &ref)) return;
     if (key_entry(&ref) == NULL) {
@@ -320,39 +338,46 @@ struct setid_request {
     int64_t entries_added; /* -1: not given */
 };
 
-static bool parse_setid(struct call *call, struct setid_request *r) {
-    *r = (struct setid_request){.entries_added = -1};
-    if (!stream_id_arg(call, 2, &r->last_id)) return false;
-    for (int i = 3; i < call->argc; i += 2) {
-        bool more = i + 1 < call->argc;
-        const char *error = NULL;
-        if (more && slice_is(call->argv[i], "entriesadded")) {
-            if (!call_int64(call, i + 1, &r->entries_added)) return false;
-            if (r->entries_added < 0) error = "ERR entries_added must be positive";
-        } else if (more && slice_is(call->argv[i], "maxdeletedid")) {
-            if (!stream_id_arg(call, i + 1, &r->max_deleted_id)) return false;
-            if (stream_id_less(r->last_id, r->max_deleted_id))
-                error = "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id";
-        } else {
-            error = ERR_SYNTAX;
-        }
-        if (error) return call_fail(call, error);
-    }
-    return true;
+#define ERR_SETID_BELOW "ERR The ID specified in XSETID is smaller than "
+
+static bool parse_entries_added(struct call *call, void *request, int *at) {
+    struct setid_request *r = request;
+    return call_int64(call, ++*at, &r->entries_added) &&
+           (r->entries_added >= 0 || call_fail(call, "ERR entries_added must be positive"));
 }
 
-/* The error that the state of the stream makes of it, or NULL. */
-static const char *check_setid(const struct stream *s, const struct setid_request *r) {
-    if (stream_id_less(r->last_id, s->max_deleted_id))
-        return "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id";
-    if (s->length == 0) return NULL;
-    struct stream_range last;
-    stream_range_begin(&last, s, STREAM_ID_MIN, STREAM_ID_MAX, true);
-    if (stream_range_next(&last) && stream_id_less(r->last_id, last.entry.id))
-        return "ERR The ID specified in XSETID is smaller than the target stream top item";
-    if (r->entries_added != -1 && (uint64_t)r->entries_added < s->length)
-        return "ERR The entries_added specified in XSETID is smaller than the target stream length";
-    return NULL;
+static bool parse_max_deleted(struct call *call, void *request, int *at) {
+    struct setid_request *r = request;
+    return stream_id_arg(call, ++*at, &r->max_deleted_id) &&
+           (!stream_id_less(r->last_id, r->max_deleted_id) ||
+            call_fail(call, ERR_SETID_BELOW "the provided max_deleted_entry_id"));
+}
+
+static const struct stream_option setid_options[] = {
+    {"entriesadded", 1, parse_entries_added, false},
+    {"maxdeletedid", 1, parse_max_deleted, false},
+    {0},
+};
+
+static bool has_entry_after(const struct stream *s, struct stream_id id) {
+    struct stream_range later;
+    if (!stream_id_step_up(&id)) return false;
+    stream_range_begin(&later, s, id, STREAM_ID_MAX, false);
+    return stream_range_next(&later);
+}
+
+/* The new numbers must cover all entries that the stream knows of. */
+static bool setid_covers(struct call *call, const struct setid_request *r, const struct entry *e) {
+    if (e == NULL) return call_fail(call, ERR_NO_KEY);
+    const struct stream *s = stream_of(e);
+    const struct stream_requirement table[] = {
+        {!stream_id_less(r->last_id, s->max_deleted_id), ERR_SETID_BELOW "current max_deleted_entry_id"},
+        {!has_entry_after(s, r->last_id), ERR_SETID_BELOW "the target stream top item"},
+        {r->entries_added < 0 || (uint64_t)r->entries_added >= s->length,
+         "ERR The entries_added specified in XSETID is smaller than the target stream length"},
+        {0},
+    };
+    return stream_require(call, table);
 }
 
 /* The journal gets the new positions, so that replicas without this cap agree. */
@@ -371,15 +396,15 @@ static void cap_groups(struct call *call, const struct stream *s) {
 }
 
 static void cmd_xsetid(struct call *call) {
-    struct setid_request r;
-    if (!parse_setid(call, &r)) return;
-    struct key_ref ref;
-    if (!key_open_typed(call, 1, VALUE_STREAM, &ref)) return;
-    const char *error = key_entry(&ref) ? check_setid(stream_of(key_entry(&ref)), &r) : ERR_NO_KEY;
-    if (error) {
-        resp_error(call->reply, error);
+    struct setid_request r = {.entries_added = -1};
+    int at = 3;
+    if (!stream_id_arg(call, 2, &r.last_id) || !stream_options_read(call, setid_options, &r, &at)) return;
+    if (at < call->argc) {
+        resp_error(call->reply, ERR_SYNTAX);
         return;
     }
+    struct key_ref ref;
+    if (!key_open_typed(call, 1, VALUE_STREAM, &ref) || !setid_covers(call, &r, key_entry(&ref))) return;
 
     struct stream *s = stream_of(key_entry(&ref));
     stream_set_last_id(s, r.last_id);

@@ -24,11 +24,6 @@ struct stream_idmp_settings idempotent_settings(const struct call *call, const s
 
 /* --- XADD --- */
 
-bool idempotent_is_option(const struct call *call, int arg) {
-    return (slice_is(call->argv[arg], "idmp") && arg + 2 < call->argc) ||
-           (slice_is(call->argv[arg], "idmpauto") && arg + 1 < call->argc);
-}
-
 bool idempotent_parse(struct call *call, int arg, struct idempotent_add *add) {
     bool automatic = slice_is(call->argv[arg], "idmpauto");
     const char *error = NULL;

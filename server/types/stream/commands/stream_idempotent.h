@@ -10,9 +10,7 @@ struct idempotent_add {
     char digest[16]; /* holds `name` under IDMPAUTO */
 };
 
-/* Whether argv[arg] is one of the options, with enough arguments behind it. */
-bool idempotent_is_option(const struct call *call, int arg);
-/* Reads that option. False: an error was replied. */
+/* Reads the option at argv[arg], which has enough arguments behind it. False: an error was replied. */
 bool idempotent_parse(struct call *call, int arg, struct idempotent_add *add);
 /* Under IDMPAUTO, derives the idempotent id from the fields and values, which begin at argv[arg]. */
 void idempotent_name_content(const struct call *call, int arg, struct idempotent_add *add);

@@ -8,6 +8,7 @@
 #include "commands/command_ids.h"
 #include "server/commands/support/copied.h"
 #include "server/types/stream/commands/stream_common.h"
+#include "server/types/stream/commands/stream_options.h"
 #include <limits.h>
 
 /* A released entry is idle enough for every purpose. */
@@ -196,38 +197,49 @@ static void claim_end(struct call *call, const struct claim_request *r) {
 
 /* --- XCLAIM --- */
 
-/* The options behind the ids, from `arg` on. */
-static bool parse_claim_options(struct call *call, struct claim_request *r, int arg) {
-    for (int i = arg; i < call->argc; i++) {
-        struct slice word = call->argv[i];
-        bool more = i + 1 < call->argc;
-        if (slice_is(word, "force")) {
-            r->force = true;
-        } else if (slice_is(word, "justid")) {
-            r->just_id = true;
-        } else if (more && slice_is(word, "idle")) {
-            if (!call_int64_msg(call, ++i, &r->delivered_ms, "ERR Invalid IDLE option argument for XCLAIM"))
-                return false;
-            if (__builtin_sub_overflow(call->now_ms, r->delivered_ms, &r->delivered_ms))
-                r->delivered_ms = call->now_ms; /* only what is less than nothing overflows */
-        } else if (more && slice_is(word, "time")) {
-            if (!call_int64_msg(call, ++i, &r->delivered_ms, "ERR Invalid TIME option argument for XCLAIM"))
-                return false;
-        } else if (more && slice_is(word, "retrycount")) {
-            if (!call_int64_msg(call, ++i, &r->deliveries,
-                                "ERR Invalid RETRYCOUNT option argument for XCLAIM"))
-                return false;
-        } else if (more && slice_is(word, "lastid")) {
-            if (!stream_id_arg(call, ++i, &r->last_id)) return false;
-        } else {
-            resp_errorf(call->reply, "ERR Unrecognized XCLAIM option '%.*s'", slice_shown(word), word.ptr);
-            return false;
-        }
-    }
-    /* nothing was delivered in the future */
-    if (r->delivered_ms < 0 || r->delivered_ms > call->now_ms) r->delivered_ms = call->now_ms;
+#define ERR_CLAIM_VALUE(option) "ERR Invalid " option " option argument for XCLAIM"
+
+/* A delivery lies between the epoch and now. IDLE and TIME measure from either end of that span, and a value
+ * outside it means now. */
+static bool parse_delivery_time(struct call *call, void *request, int *at) {
+    struct claim_request *r = request;
+    bool is_age = slice_is(call->argv[*at], "idle");
+    int64_t ms;
+    if (!call_int64_msg(call, ++*at, &ms, is_age ? ERR_CLAIM_VALUE("IDLE") : ERR_CLAIM_VALUE("TIME")))
+        return false;
+    r->delivered_ms = call->now_ms;
+    if (ms >= 0 && ms <= call->now_ms) r->delivered_ms = is_age ? call->now_ms - ms : ms;
     return true;
 }
+
+static bool parse_deliveries(struct call *call, void *request, int *at) {
+    struct claim_request *r = request;
+    return call_int64_msg(call, ++*at, &r->deliveries, ERR_CLAIM_VALUE("RETRYCOUNT"));
+}
+
+static bool parse_last_id(struct call *call, void *request, int *at) {
+    return stream_id_arg(call, ++*at, &((struct claim_request *)request)->last_id);
+}
+
+static bool parse_force(struct call *call, void *request, int *at) {
+    ((struct claim_request *)request)->force = true;
+    return true;
+}
+
+static bool parse_just_id(struct call *call, void *request, int *at) {
+    ((struct claim_request *)request)->just_id = true;
+    return true;
+}
+
+static const struct stream_option claim_options[] = {
+    {"time", 1, parse_delivery_time, false},
+    {"idle", 1, parse_delivery_time, false},
+    {"retrycount", 1, parse_deliveries, false},
+    {"force", 0, parse_force, false},
+    {"justid", 0, parse_just_id, false},
+    {"lastid", 1, parse_last_id, false},
+    {0},
+};
 
 static bool claim_one(struct call *call, struct claim_request *r, struct stream_id id) {
     struct stream_nack *nack = stream_nack_find(r->group, id);
@@ -267,14 +279,20 @@ static void move_group(const struct call *call, struct claim_request *r) {
 }
 
 static void cmd_xclaim(struct call *call) {
-    struct claim_request r = {.delivered_ms = -1, .deliveries = -1};
+    struct claim_request r = {.delivered_ms = call->now_ms, .deliveries = -1};
     if (!open_group(call, &r) || !parse_idle_min(call, &r, "ERR Invalid min-idle-time argument for XCLAIM"))
         return;
     int ids_end = 5;
     struct stream_id id;
     while (ids_end < call->argc && stream_id_parse(call->argv[ids_end], 0, &id))
         ids_end++;
-    if (!parse_claim_options(call, &r, ids_end)) return;
+    int at = ids_end;
+    if (!stream_options_read(call, claim_options, &r, &at)) return;
+    if (at < call->argc) {
+        struct slice word = call->argv[at];
+        resp_errorf(call->reply, "ERR Unrecognized XCLAIM option '%.*s'", slice_shown(word), word.ptr);
+        return;
+    }
 
     unit_journal_none(call);
     bool moved = stream_id_less(r.group->last_id, r.last_id);
