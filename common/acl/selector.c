@@ -44,44 +44,40 @@ static bool has_space(struct slice text) {
     return false;
 }
 
-/* "~key*", or "%R~key*" and "%RW~key*". */
-static const char *add_keys(struct selector *s, struct slice rule) {
-    unsigned rights = 0;
-    size_t at = 1;
-    if (s->all_keys) return ALL_KEYS;
-    if (rule.ptr[0] == '%') {
-        for (; at < rule.len && rule.ptr[at] != '~'; at++) {
-            char letter = (char)toupper((unsigned char)rule.ptr[at]);
-            unsigned right = letter == 'R' ? KEY_READ : letter == 'W' ? KEY_WRITE : 0;
-            if (right == 0 || rights & right) return ACL_SYNTAX;
-            rights |= right;
-        }
-        if (at == rule.len || rights == 0) return ACL_SYNTAX;
-        at++;
-    } else {
-        rights = KEY_READ | KEY_WRITE;
+/* Removes the prefix of a key rule, and returns the rights that it grants; 0: there is no such prefix. */
+static unsigned take_key_prefix(struct slice *rule) {
+    static const struct {
+        const char *text;
+        unsigned rights;
+    } prefixes[] = {{"~", KEY_READ | KEY_WRITE},
+                    {"%r~", KEY_READ},
+                    {"%w~", KEY_WRITE},
+                    {"%rw~", KEY_READ | KEY_WRITE},
+                    {"%wr~", KEY_READ | KEY_WRITE}};
+    for (size_t i = 0; i < sizeof(prefixes) / sizeof(*prefixes); i++) {
+        size_t len = strlen(prefixes[i].text);
+        if (len > rule->len || !slice_is((struct slice){rule->ptr, len}, prefixes[i].text)) continue;
+        *rule = (struct slice){rule->ptr + len, rule->len - len};
+        return prefixes[i].rights;
     }
-    struct slice pattern = {rule.ptr + at, rule.len - at};
+    return 0;
+}
+
+/* A list has each pattern once, with all the rights that it was given. */
+static const char *grant(struct texts *list, struct slice pattern, unsigned rights) {
     if (has_space(pattern)) return ACL_SYNTAX;
-    struct text *known = texts_find(&s->keys, pattern);
+    struct text *known = texts_find(list, pattern);
     if (known)
         known->tag |= rights;
     else
-        texts_add(&s->keys, pattern, rights);
-    return NULL;
-}
-
-static const char *add_channels(struct selector *s, struct slice rule) {
-    struct slice pattern = {rule.ptr + 1, rule.len - 1};
-    if (s->all_channels) return ALL_CHANNELS;
-    if (has_space(pattern)) return ACL_SYNTAX;
-    if (texts_find(&s->channels, pattern) == NULL) texts_add(&s->channels, pattern, 0);
+        texts_add(list, pattern, rights);
     return NULL;
 }
 
 const char *selector_rule(struct selector *s, struct slice rule) {
-    bool all_keys = slice_is(rule, "allkeys") || slice_is(rule, "~*") || slice_is(rule, "%rw~*") ||
-                    slice_is(rule, "%wr~*");
+    struct slice keys = rule;
+    unsigned rights = take_key_prefix(&keys);
+    bool all_keys = slice_is(rule, "allkeys") || (rights == (KEY_READ | KEY_WRITE) && slice_is(keys, "*"));
     bool all_channels = slice_is(rule, "allchannels") || slice_is(rule, "&*");
     if (all_keys || slice_is(rule, "resetkeys")) {
         s->all_keys = all_keys;
@@ -98,9 +94,10 @@ const char *selector_rule(struct selector *s, struct slice rule) {
     } else if (rule.len == 0) {
         return ACL_SYNTAX;
     } else if (rule.ptr[0] == '~' || rule.ptr[0] == '%') {
-        return add_keys(s, rule);
+        return s->all_keys ? ALL_KEYS : rights ? grant(&s->keys, keys, rights) : ACL_SYNTAX;
     } else if (rule.ptr[0] == '&') {
-        return add_channels(s, rule);
+        return s->all_channels ? ALL_CHANNELS
+                               : grant(&s->channels, (struct slice){rule.ptr + 1, rule.len - 1}, 0);
     } else if (rule.ptr[0] == '+' || rule.ptr[0] == '-') {
         return allowed_rule(&s->commands, rule);
     } else {
