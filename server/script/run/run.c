@@ -88,12 +88,20 @@ const char *script_flag_name(uint32_t flag) {
 }
 
 uint64_t script_command_flags(uint64_t spec_flags, uint32_t script_flags) {
+    /* A script with a declaration counts as an ordinary write, except for what each flag lifts. */
+    static const struct {
+        uint32_t declared;
+        uint64_t removes, adds;
+    } effects[] = {
+        {SCRIPT_NO_WRITES, COMMAND_WRITE | COMMAND_DENYOOM, 0},
+        {SCRIPT_ALLOW_OOM, COMMAND_DENYOOM, 0},
+        {SCRIPT_ALLOW_STALE, 0, COMMAND_STALE},
+    };
     if (script_flags & SCRIPT_UNDECLARED) return spec_flags;
     uint64_t flags =
-        spec_flags & ~(uint64_t)(COMMAND_STALE | COMMAND_DENYOOM | COMMAND_WRITE | COMMAND_MAY_REPLICATE);
-    if (!(script_flags & (SCRIPT_ALLOW_OOM | SCRIPT_NO_WRITES))) flags |= COMMAND_DENYOOM;
-    if (!(script_flags & SCRIPT_NO_WRITES)) flags |= COMMAND_WRITE;
-    if (script_flags & SCRIPT_ALLOW_STALE) flags |= COMMAND_STALE;
+        (spec_flags | COMMAND_WRITE | COMMAND_DENYOOM) & ~(uint64_t)(COMMAND_STALE | COMMAND_MAY_REPLICATE);
+    for (size_t i = 0; i < sizeof(effects) / sizeof(*effects); i++)
+        if (script_flags & effects[i].declared) flags = (flags & ~effects[i].removes) | effects[i].adds;
     return flags;
 }
 
