@@ -40,7 +40,7 @@ struct regex *regex_create(struct slice pattern, unsigned flags, unsigned others
     r->unpaid_steps = found.steps;
     bool looks = r->program.lookaround_count > 0;
     bool backtracks =
-        found.error ? !found.is_approximate : looks || (found.has_long_repeat && !found.has_own_syntax);
+        found.error ? !found.has_no_fallback : looks || (found.has_long_repeat && !found.has_own_syntax);
     bool is_prepared = backtracks && prepare_backtracker(r, pattern, &reason);
     if (is_prepared && (found.error || found.has_long_repeat || found.is_ambiguous)) {
         regex_program_deinit(&r->program);

@@ -220,9 +220,9 @@ static struct regex_set parse_property(struct parser *p, bool is_negated) {
     struct regex_set set = {0};
     struct slice name = {p->rest.ptr, 1};
     if (take_character(p) == '{') name = take_until(p, "}");
+    if (p->properties > PROPERTIES_MAX) return single(0); /* the rest is read only for its syntax */
     if (p->found.error || !regex_set_of_property(&set, name)) fail(p, "a Unicode property is unknown");
-    if (set.kind == REGEX_SET_PROPERTY && ++p->properties > PROPERTIES_MAX)
-        fail(p, "it has too many properties");
+    p->properties += set.kind == REGEX_SET_PROPERTY;
     set.is_negated ^= is_negated;
     return set;
 }
@@ -434,7 +434,7 @@ static void parse_bound(struct parser *p, int start) {
     if (min != NONE && (max == NONE || min <= max) && accept(p, "}")) {
         repeat(p, start, min, max);
     } else if (p->is_posix && is_approximate(p)) {
-        p->found.is_approximate = p->found.has_own_syntax = true;
+        p->found.has_no_fallback = p->found.has_own_syntax = true;
         fail(p, "approximate matching is not supported");
     } else {
         fail(p, "a repeat is not valid");
@@ -495,6 +495,10 @@ struct regex_findings regex_parse(struct regex_program *program, struct slice pa
     if (pattern.len > REGEX_PATTERN_BYTES_MAX) fail(&p, "it is too large");
     parse_alternatives(&p);
     if (p.rest.len) fail(&p, "an opening parenthesis is missing");
+    if (p.properties > PROPERTIES_MAX) {
+        fail(&p, "it has too many properties");
+        p.found.has_no_fallback = p.found.is_ambiguous && program->lookaround_count == 0;
+    }
     emit(&p, REGEX_ACCEPT, 0);
     for (unsigned i = 0; i < program->lookaround_count; i++)
         program->lookarounds[i].sets = program->sets;

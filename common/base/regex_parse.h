@@ -44,7 +44,7 @@ struct regex_program {
 struct regex_findings {
     const char *error;    /* NULL: the program is complete */
     bool has_own_syntax;  /* PCRE2 would read the pattern differently */
-    bool is_approximate;  /* TRE's a{~1}, which PCRE2 would take for plain text */
+    bool has_no_fallback; /* the error is final, since PCRE2 would misread the pattern, as TRE's a{~1} */
     bool has_long_repeat; /* such as .{5000}, whose states take quadratic memory */
     bool is_ambiguous;    /* such as a++ or \<, which beside a lookaround have PCRE2's meaning */
     size_t steps;

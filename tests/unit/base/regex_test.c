@@ -45,6 +45,18 @@ static void syntax_of_rust(void **state) {
         check(rows[i], 0);
 }
 
+static void many_properties_never_change_the_meaning(void **state) {
+    static const char *const endings[][3] = {{"\\p{Greek}", "α", "a"}, {"[\\pL&&\\p{Greek}]"}, {"\\<a"}};
+    for (size_t i = 0; i < COUNT(endings); i++) {
+        struct buf pattern = {0};
+        for (int count = 0; count < 100; count++)
+            buf_append_str(&pattern, "\\p{Greek}|");
+        buf_append_str(&pattern, endings[i][0]);
+        check((const char *[]){buf_cstr(&pattern), endings[i][1], endings[i][2]}, 0);
+        buf_deinit(&pattern);
+    }
+}
+
 static void syntax_of_tre(void **state) {
     static const char *const rows[][3] = {{"^a{,2}$", "aa", "aaa"},
                                           {"*a)", "a)", "a"},
@@ -127,6 +139,7 @@ static void both_engines_agree(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(syntax_of_rust),
+        cmocka_unit_test(many_properties_never_change_the_meaning),
         cmocka_unit_test(syntax_of_tre),
         cmocka_unit_test(ordinary_expressions_take_less_than_a_step_per_byte),
         cmocka_unit_test(both_engines_agree),
