@@ -84,7 +84,7 @@ def test_a_file_of_redis_is_loaded_converted_and_imported(sandbox):
 
 
 def file_with_field(sandbox, record_version, *field):
-    """A snapshot with one index on the field `v`. The layouts of versions 25 to 27 follow RediSearch's source."""
+    """A snapshot with one index on the field `v`. The layouts of versions 25 to 28 follow RediSearch's source."""
     def item(value):
         if isinstance(value, str):
             return bytes([5, len(value) + 1]) + value.encode() + b"\0"
@@ -100,14 +100,21 @@ def file_with_field(sandbox, record_version, *field):
 
 @pytest.mark.parametrize("record_version, algorithm, graph", [
     (21, [1], [1024, 7, 50, 10]), (22, [2, 1, 0], [1024, 7, 50, 10]), (25, [2, 1, 0], [7, 50, 10, 1.0]),
-    (26, [2, 1, 0], [7, 50, 10, 1.0]), (27, [2, 1, 0], [7, 50, 10, 1.0, 1])])
+    (26, [2, 1, 0], [7, 50, 10, 1.0]), (27, [2, 1, 0], [7, 50, 10, 1.0, 1]), (28, [2, 1, 0], [7, 50, 10, 1.0, 0, 0, 1]),
+    (28, [2, 1, 0], [7, 50, 10, 1.0, 1, 10240, 1]), (99, [2, 1, 0], [7, 50, 10, 1.0, 0, 0, 1])])
 def test_other_versions_of_the_record(sandbox, record_version, algorithm, graph):
     path = file_with_field(sandbox, record_version, 16, 0, 0, 12, *algorithm, 0, 3, 1, 0, *graph)
     attribute = sandbox.server(*on_file(sandbox, path)).run("FT.INFO", "i")[7][0]
     assert attribute[7::2] == ["HNSW", "FLOAT32", 3, "IP", 7, 50]
 
 
-@pytest.mark.parametrize("record_version", [25, 27])
+@pytest.mark.parametrize("tail", [[0, 0], [0, 0, 0, 0], [0, 0, 1.0]])
+def test_a_newer_record_with_another_layout_is_refused(sandbox, tail):
+    with pytest.raises(AssertionError, match="search indexes of a newer version"):
+        tool(sandbox, "torc-check", file_with_field(sandbox, 99, 16, 0, 0, 12, 2, 1, 0, 0, 3, 1, 0, 7, 50, 10, 1.0, *tail))
+
+
+@pytest.mark.parametrize("record_version", [25, 27, 28])
 def test_svs_vamana_in_the_record(sandbox, record_version):
     path = file_with_field(sandbox, record_version, 16, 0, 0, 256, 2, 3, 2048, 0, 64, 1, 0, 0x10804, 40, 50, 16, 0, 1.0)
     first = define(sandbox.server(*on_file(sandbox, path)))

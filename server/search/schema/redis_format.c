@@ -27,7 +27,8 @@ enum {
     VERSION_EPSILON = 25, /* and no capacities */
     VERSION_VAMANA = 25,  /* of Redis 8.2; written only if an index needs it */
     VERSION_RERANK = 27,
-    VERSION_NEWEST = 27,
+    VERSION_HNSW_COMPRESSION = 28,
+    VERSION_NEWEST = 28,
     VERSION_DICTIONARIES = 1,
 };
 enum { BEFORE_KEYS = 1, AFTER_KEYS = 2 };
@@ -343,6 +344,10 @@ static void read_vector(struct reader *r, struct search_field *f) {
     if (f->ef_runtime == 0) f->ef_runtime = SEARCH_EF_RUNTIME_DEFAULT;
     if (r->version >= VERSION_EPSILON) f->epsilon = get_double(r);
     if (f->epsilon == 0) f->epsilon = SEARCH_EPSILON_DEFAULT;
+    if (r->version >= VERSION_HNSW_COMPRESSION && !f->is_vamana) {
+        get_number(r); /* COMPRESSION and TRAINING_THRESHOLD, which the index does not need */
+        get_number(r);
+    }
     if (r->version >= VERSION_RERANK && !f->is_vamana) get_number(r); /* only for indexes on disk */
 }
 
@@ -453,12 +458,14 @@ static bool read_unknown_version(struct rdb_in *in, unsigned version) {
                       "it holds search indexes of RediSearch 2.4 or older. Save it with a newer Redis first");
 }
 
+/* A new version marks all indexes, although it changes the layout of few. Each item states its kind, and the
+ * record its end. So a newer record is read if it fits the newest known layout exactly. */
 static bool translate(struct rdb_in *in, const char *module, unsigned version, struct buf *dump) {
     struct reader r = {.in = in, .ok = true, .version = version};
     struct search_items items = {0};
     bool has_indexes = strcmp(module, INDEXES) == 0;
-    if (has_indexes && (version < VERSION_OLDEST || version > VERSION_NEWEST))
-        return read_unknown_version(in, version);
+    if (has_indexes && version < VERSION_OLDEST) return read_unknown_version(in, version);
+    const struct rdb_in start = *in;
     bool has_count = get_number(&r) == AFTER_KEYS || has_indexes;
     for (uint64_t n = has_count ? get_number(&r) : 0; r.ok && n > 0; n--) {
         (has_indexes ? read_index : read_dictionary)(&r);
@@ -470,7 +477,9 @@ static bool translate(struct rdb_in *in, const char *module, unsigned version, s
     search_items_deinit(&r.batch);
     search_arena_deinit(&r.arena);
     rdb_text_deinit(&r.text);
-    return r.ok;
+    if (r.ok || version <= VERSION_NEWEST || in->status == RDB_SHORT) return r.ok;
+    *in = start;
+    return read_unknown_version(in, version);
 }
 
 static bool check_dump(struct rdb_in *in, struct slice dump) {
