@@ -58,6 +58,9 @@
 #define NO_THROTTLE   "a slow replica does not slow down writes; use acks to make writes wait for replicas"
 #define SHARED_NAMES  "hashes share their field names without an option"
 #define ONE_PRIORITY  "all connections are served in turn"
+#define NO_BUS        "there is no cluster bus port; a change of the slot map needs the rights of a client"
+#define NO_FIGURES    "INFO has no histograms of streams, and SLOWLOG has no CPU times"
+#define JSON_DEPTH    "the depth of JSON documents is always limited"
 #define RDMA_OFF      "rdma-port is refused"
 
 /* Who relies on one of these for protection is not served without it: why, and what to do. */
@@ -66,6 +69,9 @@
 #define NO_RDMA         "there is no RDMA. Leave it out, and let clients use TCP"
 #define NO_RESERVE      "no connections are reserved. Leave it out, and raise maxclients"
 #define NO_SCRIPT_LIMIT "cached scripts have no memory limit of their own. Leave it out"
+#define NO_TLS_GROUPS   "the groups for the key exchange are those of OpenSSL. Leave it out if they suffice"
+#define NO_ROARING      "bitmaps are plain strings, so a sparse one takes its full size. Leave it out"
+#define NO_DEEP_PATHS   "JSON.SET does not create missing parents. Leave it out, and create them first"
 #define NO_PEER_NAME                                                                                         \
     "the name in a peer's certificate is not compared with this one. Leave it out, and use a CA that signs " \
     "only this deployment's certificates"
@@ -227,6 +233,7 @@ static const struct conf_option kept[] = {
     MEMORY("rdma-rx-size", 0, 64 << 10, 16 << 20, "1mb", RDMA_OFF),
     INT("tls-auto-reload-interval", 0, 0, INT_MAX, "0", TLS_WATCHED),
     REFUSED("tls-expected-peer-name", CONF_STRING, NULL, NO_PEER_NAME),
+    REFUSED("tls-groups", CONF_STRING, NULL, NO_TLS_GROUPS),
     REFUSED("tls-alt-cert-file", CONF_STRING, NULL, ONE_CERTIFICATE),
     REFUSED("tls-alt-key-file", CONF_STRING, NULL, ONE_CERTIFICATE),
     STRING("tls-alt-key-file-pass", CONF_SENSITIVE, NULL, "tls-alt-key-file is refused"),
@@ -241,6 +248,8 @@ static const struct conf_option kept[] = {
     BOOL("extended-redis-compatibility", 0, "no", AS_REDIS, ANYWAY("yes")),
     STRING("debug-context", CONF_HIDDEN, NULL, FOR_TESTS),
     BOOL("key-memory-histograms", 0, "no", NO_SAMPLING),
+    BOOL("stream-stats", 0, "no", NO_FIGURES),
+    BOOL("off-cpu-tracking", 0, "yes", NO_FIGURES, ANYWAY("no")),
     BOOL("crash-memcheck-enabled", 0, "yes", NO_MEMCHECK, ANYWAY("no")),
     BOOL("use-exit-on-panic", CONF_HIDDEN, "no", FOR_TESTS),
     STRING("locale-collate", 0, NULL, NO_COLLATE),
@@ -303,6 +312,7 @@ static const struct conf_option kept[] = {
     INT64("cluster-node-timeout", 0, 0, INT64_MAX, "15000", NO_GOSSIP),
     INT("cluster-ping-interval", CONF_HIDDEN, 0, INT_MAX, "1000", NO_GOSSIP),
     INT("cluster-port", IMM, 0, 65535, "0", NO_GOSSIP),
+    BOOL("cluster-bus-port-protected-mode", 0, "no", NO_BUS, ANYWAY("yes")),
     INT("cluster-replica-validity-factor", 0, 0, INT_MAX, "10", FAILOVER,
         ALIAS("cluster-slave-validity-factor")),
     INT("cluster-migration-barrier", 0, 0, INT_MAX, "1", FAILOVER),
@@ -333,6 +343,9 @@ static const struct conf_option kept[] = {
     INT64("hash-rdb-load-min-template-entries", 0, 0, INT64_MAX, "0", SHARED_NAMES),
     INT64("hash-rdb-load-max-template-entries", 0, 0, INT64_MAX, "0", SHARED_NAMES),
     INT64("hash-rdb-load-template-disassembly-threshold", 0, 0, INT64_MAX, "0", SHARED_NAMES),
+    REFUSED("bitmap-default-roaring", CONF_BOOL, "no", NO_ROARING),
+    REFUSED("json-auto-create-deep-paths", CONF_BOOL, "no", NO_DEEP_PATHS),
+    BOOL("json-legacy-rdb-depth-limit", 0, "no", JSON_DEPTH, ANYWAY("yes")),
     INT("array-slice-size", 0, 0, INT_MAX, "4096", ARRAY_LAYOUT),
     INT("array-sparse-kmax", 0, 0, INT_MAX, "10", ARRAY_LAYOUT),
     INT("array-sparse-kmin", 0, 0, INT_MAX, "5", ARRAY_LAYOUT),

@@ -78,6 +78,20 @@ def test_what_cannot_be_obeyed_is_refused(sandbox):
     assert "no user from a certificate" in failed_start(sandbox, "--tls-auth-clients-user", "CN", program="torc-sentinel")
 
 
+@pytest.mark.quick
+def test_options_up_to_redis_8_12_are_accepted_or_refused_with_a_reason(sandbox):
+    harmless = ["cluster-bus-port-protected-mode", "stream-stats", "off-cpu-tracking", "json-legacy-rdb-depth-limit"]
+    server = sandbox.server("--cluster-enabled", "yes", *[word for name in harmless for word in ("--" + name, "yes")])
+    for name in harmless:
+        assert server.client().config_set(name, "no")
+    for name, off, on in ("tls-groups", "", "X25519"), ("bitmap-default-roaring", "no", "yes"), ("json-auto-create-deep-paths", "no", "yes"):
+        assert "Leave it out" in failed_start(sandbox, "--" + name, on)
+        assert server.client().config_set(name, off)
+        with pytest.raises(redis.ResponseError, match="Leave it out"):
+            server.client().config_set(name, on)
+    assert "tls-groups" in failed_start(sandbox, "--tls-groups", "X25519", program="torc-sentinel")
+
+
 # --- the version ---
 
 @pytest.mark.quick
