@@ -185,3 +185,12 @@ def test_a_lower_count_of_added_entries_leaves_no_negative_lag(sandbox):
         for server in ours, replica:
             group = server.client().xinfo_groups("s")[0]
             assert (group["entries-read"], group["lag"]) == (2, 0)
+
+
+def test_a_counter_of_an_older_primary_shows_no_negative_lag(sandbox):
+    primary, replica = sandbox.server("--redis-version", "7.2.6"), sandbox.server()
+    replica.follow(primary)
+    connection = primary.connect()
+    for command in "XADD s 1 f v", "XSETID s 1 ENTRIESADDED 9", "XGROUP CREATE s g 1 ENTRIESREAD 9", "XSETID s 1 ENTRIESADDED 1", "WAIT 1 0":
+        connection.run(*command.split())
+    assert [server.client().xinfo_groups("s")[0]["lag"] for server in (primary, replica)] == [-8, 0]
