@@ -6,6 +6,7 @@
 #include "commands/command_ids.h"
 #include "common/base/syscall_filter.h"
 #include "common/commands/command.h"
+#include "common/conf/conf_info.h"
 #include "common/conf/conf_posix.h"
 #include "common/io/io_file.h"
 #include "server/commands/support/help.h"
@@ -32,6 +33,11 @@ static void cmd_config_get(struct call *call) {
     conf_get_reply(config->conf, call->argv + 2, call->argc - 2, call->reply);
 }
 
+static void cmd_config_info(struct call *call) {
+    struct config_commands *config = call->module;
+    conf_info_reply(config->conf, call->argv + 2, call->argc - 2, call->reply);
+}
+
 static void cmd_config_set(struct call *call) {
     struct config_commands *config = call->module;
     struct conf_caller caller = {
@@ -55,6 +61,7 @@ static void cmd_config_resetstat(struct call *call) {
 
 const struct command_binding config_bindings[] = {
     {CMD_CONFIG_GET, cmd_config_get},
+    {CMD_CONFIG_INFO, cmd_config_info},
     {CMD_CONFIG_SET, cmd_config_set},
     {CMD_CONFIG_REWRITE, cmd_config_rewrite},
     {CMD_CONFIG_RESETSTAT, cmd_config_resetstat},

@@ -53,6 +53,14 @@ static const struct newer_word {
     {CMD_XREADGROUP, REDIS_8, {"claim"}},
     {CMD_XREAD, 0, {"maxcount", "maxsize"}},
     {CMD_XREADGROUP, 0, {"maxcount", "maxsize"}},
+    {CMD_INCREX, 0, {"nx", "xx"}},
+    {CMD_SISMEMBER, 0, {"xx"}},
+    {CMD_ZRANGE, 0, {"xx"}},
+    {CMD_ZRANGEBYLEX, 0, {"xx"}},
+    {CMD_ZRANGEBYSCORE, 0, {"xx"}},
+    {CMD_ZREVRANGE, 0, {"xx"}},
+    {CMD_ZREVRANGEBYLEX, 0, {"xx"}},
+    {CMD_ZREVRANGEBYSCORE, 0, {"xx"}},
 };
 #define NEWER_WORDS (sizeof newer_words / sizeof *newer_words)
 

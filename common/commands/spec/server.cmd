@@ -502,6 +502,19 @@ CONFIG HELP 2
   route       local
   reply       array of simple
 
+CONFIG INFO -3
+  status      built
+  summary     The types, flags and valid values of the options whose names match patterns
+  since       9.2.0
+  flags       admin noscript loading stale
+  complexity  O(N log N) for N options.
+  route       all-shards:any
+  across      allowed
+  args
+    pattern+ string
+  reply       array of {name: bulk, type: bulk, flags: array of bulk, alias?: bulk, values?: array of bulk,
+              range?: [bulk, bulk]}
+
 CONFIG RESETSTAT 2
   status      built
   summary     Set the counters of INFO back to zero

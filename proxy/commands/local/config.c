@@ -7,6 +7,7 @@
 #include "common/base/num.h"
 #include "common/base/version.h"
 #include "common/conf/conf_changes.h"
+#include "common/conf/conf_info.h"
 #include "common/kernels/glob.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/cache/hot_cache.h"
@@ -22,6 +23,7 @@
 #include "proxy/topology/map_lines.h"
 #include "proxy/users/access.h"
 #include "proxy/users/internal_login.h"
+#include <stdlib.h>
 #include <sys/stat.h>
 
 #define FILES_US 1000000 /* between two looks at certificates */
@@ -214,6 +216,10 @@ static void config_ctx_set(struct commands *c, struct job *job, struct resp_writ
     job->fresh = proxy_settings_take(config_ctx->options);
 }
 
+static bool only_reads(const struct job *job) {
+    return job->id == CMD_CONFIG_GET || job->id == CMD_CONFIG_INFO;
+}
+
 /* The options that make the map, as far as they are asked for. */
 static void config_ctx_get_map(const struct config_context *config_ctx, const struct job *job,
                                struct resp_writer *reply) {
@@ -226,13 +232,18 @@ static void config_ctx_get_map(const struct config_context *config_ctx, const st
         for (int k = 0; k < job->count; k++)
             asked = asked || glob_match(job->words[k].ptr, job->words[k].len, name, strlen(name), true);
         if (!asked) continue;
+        pairs++;
+        if (job->id == CMD_CONFIG_INFO) {
+            conf_info_write(&(struct conf_option){.name = name, .kind = CONF_LINE, .flags = CONF_MULTI_ARG},
+                            name, reply);
+            continue;
+        }
         map_lines_print(config_ctx->options->map, name, "", " ", &value);
         resp_bulk_cstr(reply, name);
         resp_bulk(reply, buf_cstr(&value), value.len ? value.len - 1 : 0);
         buf_deinit(&value);
-        pairs++;
     }
-    resp_deferred_fill(reply, header, RESP_MAP, pairs);
+    resp_deferred_fill(reply, header, job->id == CMD_CONFIG_INFO ? RESP_ARRAY : RESP_MAP, pairs);
 }
 
 static void ask_config_ctx(struct commands *c, struct job *job) {
@@ -246,12 +257,14 @@ static void ask_config_ctx(struct commands *c, struct job *job) {
         resp_error(&reply, "ERR this proxy's configuration cannot be reached");
     else if (job->id == CMD_CONFIG_GET)
         conf_get_reply(config_ctx->conf, job->words, job->count, &reply);
+    else if (job->id == CMD_CONFIG_INFO)
+        conf_info_reply(config_ctx->conf, job->words, job->count, &reply);
     else if (job->id == CMD_CONFIG_SET)
         config_ctx_set(c, job, &reply);
     else
         conf_rewrite(config_ctx->conf, config_ctx->files, false, &reply);
     resp_writer_move(&reply, &job->reply);
-    if (job->id == CMD_CONFIG_GET && config_ctx) config_ctx_get_map(config_ctx, job, &reply);
+    if (only_reads(job) && config_ctx) config_ctx_get_map(config_ctx, job, &reply);
     resp_writer_move(&reply, &job->map);
     resp_writer_deinit(&reply);
 }
@@ -310,11 +323,50 @@ static void merge_pairs(const struct job *job, struct buf *out) {
     buf_deinit(&body);
 }
 
+struct description {
+    struct slice name, map;
+};
+
+static int by_name(const void *left, const void *right) {
+    const struct description *a = left, *b = right;
+    return slice_cmp(a->name, b->name);
+}
+
+/* The same for the maps of CONFIG INFO, which are sorted by their first value, the name. */
+static void merge_descriptions(const struct job *job, struct buf *out) {
+    const struct buf *parts[] = {&job->reply, &job->map, &job->shards};
+    struct buf all = {0};
+    for (unsigned i = 0; i < 3; i++) {
+        struct resp_token head, name;
+        if (parts[i]->len == 0) continue;
+        const char *at = parts[i]->ptr, *end = at + parts[i]->len;
+        if (!resp_token_next(&at, end, &head) || head.type != '*') continue;
+        for (const char *start = at; at < end && resp_value_skip(&at, end); start = at) {
+            const char *field = start;
+            if (!resp_token_next(&field, at, &head) || !resp_value_skip(&field, at) ||
+                !resp_token_next(&field, at, &name) || name.type != '$')
+                break;
+            struct description one = {name.text, {start, (size_t)(at - start)}};
+            if (parts[i] != &job->shards || !proxy_option_known(one.name))
+                buf_append(&all, &one, sizeof(one));
+        }
+    }
+    struct description *list = (void *)all.ptr;
+    size_t count = all.len / sizeof(*list);
+    if (count) qsort(list, count, sizeof(*list), by_name);
+    buf_printf(out, "*%zu\r\n", count);
+    for (size_t i = 0; i < count; i++)
+        buf_append_slice(out, list[i].map);
+    buf_deinit(&all);
+}
+
 static void finish(void *owner) {
     struct job *job = owner;
     struct thread *t = job->call.origin;
     if (job->id == CMD_CONFIG_GET)
         merge_pairs(job, &job->whole->reply);
+    else if (job->id == CMD_CONFIG_INFO)
+        merge_descriptions(job, &job->whole->reply);
     else
         buf_append_slice(&job->whole->reply, buf_slice(&job->reply));
     if (job->id == CMD_CONFIG_GET && job->hides_passwords) hide_passwords(t->conf, &job->whole->reply);
@@ -349,11 +401,12 @@ static bool shards_answered(struct gather *g) {
         struct buf *reply = &g->parts[i].reply;
         bool error = reply->len == 0 || reply->ptr[0] == '-';
         refused += error;
-        if (job->id != CMD_CONFIG_GET || error || job->shards.len) continue;
+        if (!only_reads(job) || error || job->shards.len) continue;
         job->shards = *reply;
         *reply = (struct buf){0};
     }
-    if (job->id != CMD_CONFIG_GET && refused) {
+    bool can_answer = job->id == CMD_CONFIG_GET || job->shards.len; /* older servers lack CONFIG INFO */
+    if (refused && !can_answer) {
         gather_merge(g, &g->whole->reply);
         job_free(job);
         return true;
@@ -376,9 +429,10 @@ static void ask_both(struct client *c, const struct command_spec *spec, const st
     }
     struct slice *words = mem_alloc(((size_t)count + 2) * sizeof(*words));
     words[0] = SLICE("CONFIG");
-    words[1] = spec->id == CMD_CONFIG_GET   ? SLICE("GET")
-               : spec->id == CMD_CONFIG_SET ? SLICE("SET")
-                                            : SLICE("RESETSTAT");
+    words[1] = spec->id == CMD_CONFIG_GET    ? SLICE("GET")
+               : spec->id == CMD_CONFIG_INFO ? SLICE("INFO")
+               : spec->id == CMD_CONFIG_SET  ? SLICE("SET")
+                                             : SLICE("RESETSTAT");
     if (count) memcpy(words + 2, foreign, (size_t)count * sizeof(*words));
     backend_append_words(&text, words, count + 2);
     bool own = job != NULL;
@@ -476,6 +530,7 @@ void config_run(struct client *c, const struct command_spec *spec, const struct 
         return;
     }
     switch (spec->id) {
+    case CMD_CONFIG_INFO:
     case CMD_CONFIG_GET: run_get(c, spec, argv, argc); break;
     case CMD_CONFIG_SET: run_set(c, spec, argv, argc); break;
     default: ask_both(c, spec, NULL, 0, job_new(c, spec, NULL, 0)); break;

@@ -176,6 +176,23 @@ start_server {tags {torc}} {
         }
     }
 
+    test "XX tells a missing key from a missing member" {
+        r flushall
+        assert_replies {{sismember s a XX} -1 {zrange z 0 -1 XX} {} {increx n XX} {0 0} {dbsize} 0}
+    }
+
+    test "CONFIG INFO describes each kind of option" {
+        assert_replies {
+            {config info MAXMEMORY}      {{name maxmemory type numeric flags {} range {0 18446744073709551615}}}
+            {config info dbfilename}     {{name dbfilename type string flags protected}}
+            {config info save}           {{name save type special flags multi-arg}}
+            {config info sanitize-dump*} {{name sanitize-dump-payload type enum flags {} values {no yes clients}}}
+            {config info slave-lazy*}    {{name slave-lazy-flush type bool flags alias alias replica-lazy-flush}}
+            {config info debug-context}  {{name debug-context type string flags hidden}}
+            {config info debug-contex?}  {}
+        }
+    }
+
     test "BITOP DIFF, DIFF1, ANDOR and ONE, over several blocks and different lengths" {
         r flushall
         r set {{t}x} [string repeat \x0f 9000]

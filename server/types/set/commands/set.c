@@ -92,10 +92,15 @@ static void cmd_scard(struct call *call) {
 }
 
 static void cmd_sismember(struct call *call) {
+    bool tells_absence = call->argc > 3;
+    if (tells_absence && (call->argc > 4 || !slice_is(call->argv[3], "xx"))) {
+        call_fail_arity(call); /* as in Redis, which has no XX */
+        return;
+    }
     const struct entry *e;
     if (!key_read_typed(call, 1, VALUE_SET, &e)) return;
 
-    resp_int(call->reply, e && set_has(e, call->argv[2]));
+    resp_int(call->reply, e ? set_has(e, call->argv[2]) : tells_absence ? -1 : 0);
 }
 
 static void cmd_smismember(struct call *call) {

@@ -123,7 +123,7 @@ SINTERSTORE -3
     key+ key @1
   reply       int >=0
 
-SISMEMBER 3
+SISMEMBER -3
   status      built
   summary     Whether a set has a member
   since       1.0.0
@@ -134,7 +134,8 @@ SISMEMBER 3
   args
     key key @0
     member string
-  reply       int 0..1
+    xx? token XX since=9.2.0
+  reply       int -1..1
 
 SMEMBERS 2
   status      built

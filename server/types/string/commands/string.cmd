@@ -229,6 +229,9 @@ INCREX -2
       unix-time-milliseconds unix-time PXAT
       persist token PERSIST
     enx? token ENX
+    condition? oneof since=9.2.0
+      nx token NX
+      xx token XX
   reply       [int, int] | [double, double]
 
 LCS -3

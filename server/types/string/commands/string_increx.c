@@ -18,6 +18,7 @@ _Static_assert(LDBL_MANT_DIG >= 64, "a long double must hold every 64-bit intege
 
 struct request {
     bool is_float, saturate, only_new_ttl;
+    bool has_condition, must_exist; /* NX or XX */
     struct expiry expiry;
     long double increment, lower, upper;
     int64_t deadline_ms;
@@ -41,7 +42,7 @@ static bool read_number(struct call *call, int64_t arg, const char *name, bool i
     return false;
 }
 
-enum { BYINT, BYFLOAT, EX, PX, EXAT, PXAT, PERSIST, ENX, LBOUND, UBOUND, SATURATE, OPTIONS };
+enum { BYINT, BYFLOAT, EX, PX, EXAT, PXAT, PERSIST, ENX, LBOUND, UBOUND, SATURATE, NX, XX, OPTIONS };
 _Static_assert(PXAT - EX == EXPIRY_PXAT - EXPIRY_EX, "the rows with a time are those of enum expiry_word");
 static const struct keyword keywords[OPTIONS] = {
     [BYINT] = {"byint", true, .groups = 1 << BYINT},
@@ -55,6 +56,8 @@ static const struct keyword keywords[OPTIONS] = {
     [LBOUND] = {"lbound", true, .groups = 1 << LBOUND},
     [UBOUND] = {"ubound", true, .groups = 1 << UBOUND},
     [SATURATE] = {"saturate", .groups = 1 << SATURATE},
+    [NX] = {"nx", .groups = 1 << NX},
+    [XX] = {"xx", .groups = 1 << NX},
 };
 
 static bool parse(struct call *call, struct request *r) {
@@ -64,6 +67,8 @@ static bool parse(struct call *call, struct request *r) {
     *r = (struct request){.is_float = at[BYFLOAT],
                           .saturate = at[SATURATE],
                           .only_new_ttl = at[ENX],
+                          .has_condition = at[NX] || at[XX],
+                          .must_exist = at[XX],
                           .expiry.word = at[PERSIST] ? EXPIRY_PERSIST : EXPIRY_NONE,
                           .increment = 1,
                           .lower = at[BYFLOAT] ? -LDBL_MAX : (long double)INT64_MIN,
@@ -138,6 +143,10 @@ static void cmd_increx(struct call *call) {
     long double before;
     if (!parse(call, &r) || !key_open_typed(call, 1, VALUE_STRING, &ref)) return;
     if (!read_value(call, key_entry(&ref), r.is_float, &before)) return;
+    if (r.has_condition && r.must_exist != (key_entry(&ref) != NULL)) {
+        reply(call, r.is_float, before, 0);
+        return;
+    }
 
     long double value = before + r.increment;
     if (value < r.lower || value > r.upper || isinf(value)) {

@@ -334,7 +334,8 @@ ZRANGE -4
       offset integer
       count integer
     withscores? token WITHSCORES
-  reply       array of bulk | pairs of bulk, double
+    xx? token XX since=9.2.0
+  reply       array of bulk | pairs of bulk, double | null-array
 
 ZRANGEBYLEX -4
   status      built
@@ -352,7 +353,8 @@ ZRANGEBYLEX -4
     limit? block LIMIT
       offset integer
       count integer
-  reply       array of bulk
+    xx? token XX since=9.2.0
+  reply       array of bulk | null-array
 
 ZRANGEBYSCORE -4
   status      built
@@ -372,7 +374,8 @@ ZRANGEBYSCORE -4
     limit? block LIMIT
       offset integer
       count integer
-  reply       array of bulk | pairs of bulk, double
+    xx? token XX since=9.2.0
+  reply       array of bulk | pairs of bulk, double | null-array
 
 ZRANGESTORE -5
   status      built
@@ -489,7 +492,8 @@ ZREVRANGE -4
     start integer
     stop integer
     withscores? token WITHSCORES
-  reply       array of bulk | pairs of bulk, double
+    xx? token XX since=9.2.0
+  reply       array of bulk | pairs of bulk, double | null-array
 
 ZREVRANGEBYLEX -4
   status      built
@@ -507,7 +511,8 @@ ZREVRANGEBYLEX -4
     limit? block LIMIT
       offset integer
       count integer
-  reply       array of bulk
+    xx? token XX since=9.2.0
+  reply       array of bulk | null-array
 
 ZREVRANGEBYSCORE -4
   status      built
@@ -527,7 +532,8 @@ ZREVRANGEBYSCORE -4
     limit? block LIMIT
       offset integer
       count integer
-  reply       array of bulk | pairs of bulk, double
+    xx? token XX since=9.2.0
+  reply       array of bulk | pairs of bulk, double | null-array
 
 ZREVRANK -3
   status      built

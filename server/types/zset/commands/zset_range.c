@@ -18,6 +18,7 @@ struct form {
 struct request {
     struct zset_limits limits;
     bool reverse, with_scores;
+    bool tells_absence;    /* XX */
     int64_t offset, limit; /* limit negative: none */
 };
 
@@ -31,6 +32,8 @@ static bool parse_options(struct call *call, const struct form *form, struct req
         bool stores = form->key > 1;
         if (!stores && slice_is(word, "withscores")) {
             r->with_scores = true;
+        } else if (!stores && slice_is(word, "xx")) {
+            r->tells_absence = true;
         } else if (slice_is(word, "limit") && arg + 2 < call->argc) {
             if (!call_int64(call, arg + 1, &r->offset) || !call_int64(call, arg + 2, &r->limit)) return false;
             arg += 2;
@@ -48,7 +51,7 @@ static bool parse_options(struct call *call, const struct form *form, struct req
 }
 
 static bool parse_request(struct call *call, const struct form *form, struct request *r) {
-    r->with_scores = false;
+    r->with_scores = r->tells_absence = false;
     r->offset = 0;
     r->limit = -1;
     int by = form->by;
@@ -90,6 +93,10 @@ static void answer_range(struct call *call, int by, enum way way) {
     if (!parse_request(call, &form, &r)) return;
     const struct entry *e;
     if (!key_read_typed(call, 1, VALUE_ZSET, &e)) return;
+    if (e == NULL && r.tells_absence) {
+        resp_null_array(call->reply);
+        return;
+    }
 
     size_t start, count;
     find_part(e, &r, &start, &count);
