@@ -26,6 +26,10 @@
 #include <time.h>
 #include <unistd.h>
 
+#ifndef SYS_epoll_pwait2
+#define SYS_epoll_pwait2 441 /* newer than the headers */
+#endif
+
 #define EVENTS_MAX          128 /* per turn: a request and its reply take 10 µs, most of it the kernel's */
 #define RECV_ROOM_MIN       (4 * 1024) /* less room than this at a buffer's end is not worth a call */
 #define INTO_RECV_BYTES_MAX (1 << 20)
@@ -326,11 +330,13 @@ static void source_event(struct io *io, struct io_source *source) {
 
 /* --- the turn --- */
 
-/* epoll_pwait2 (5.11) knows nanoseconds; the call before it whole milliseconds, which are rounded up. */
+/* epoll_pwait2 (5.11) knows nanoseconds; the call before it whole milliseconds, which are rounded up.
+ * glibc has a function for it only since 2.35. */
 static int wait_events(struct epoller *e, int64_t timeout_us) {
     if (likely(!e->milliseconds)) {
         struct timespec ts = {.tv_sec = timeout_us / 1000000, .tv_nsec = timeout_us % 1000000 * 1000};
-        int count = epoll_pwait2(e->fd, e->events, EVENTS_MAX, timeout_us < 0 ? NULL : &ts, NULL);
+        int count = (int)syscall(SYS_epoll_pwait2, e->fd, e->events, EVENTS_MAX, timeout_us < 0 ? NULL : &ts,
+                                 NULL, 0L);
         if (likely(count >= 0) || (errno != ENOSYS && errno != EPERM)) return count;
         e->milliseconds = true; /* an old kernel, or a filter that does not know the call */
     }

@@ -31,6 +31,20 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+/* The headers of Linux 5.15 lack these. */
+#ifndef FUSE_SUPER_MAGIC
+#define FUSE_SUPER_MAGIC 0x65735546
+#endif
+#ifndef CEPH_SUPER_MAGIC
+#define CEPH_SUPER_MAGIC 0x00c36400
+#endif
+#ifndef CIFS_SUPER_MAGIC
+#define CIFS_SUPER_MAGIC 0xFF534D42
+#endif
+#ifndef SMB2_SUPER_MAGIC
+#define SMB2_SUPER_MAGIC 0xFE534D42
+#endif
+
 #define PARTS_MAX 1024 /* that the kernel takes in one call */
 
 /* --- the kernel's disk --- */

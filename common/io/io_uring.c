@@ -19,14 +19,14 @@
  * The user data of an operation is the address of its object with the kind in the low three bits; an object
  * stays in place until its last completion, which the state bits count.
  *
- * liburing 2.3 sets the rings up; the call itself is made here, because that version waits twice when a
+ * liburing sets the rings up; the call itself is made here, because version 2.3 waits twice when a
  * timeout comes together with a submission, and newer flags are named here. */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/io/io_int.h"
+#include "common/io/uring_compat.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <liburing.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -54,6 +54,7 @@ struct scratch {
 
 struct uring {
     struct io_uring ring;
+    unsigned features;
     struct io_uring_buf_ring *bufs_ring;
     size_t bufs_ring_bytes;
     unsigned bufs_mask;
@@ -90,9 +91,7 @@ static int enter(struct io *io, unsigned submit, unsigned wait_count, unsigned f
     struct __kernel_timespec ts = {.tv_sec = timeout_us / 1000000, .tv_nsec = timeout_us % 1000000 * 1000};
     struct io_uring_getevents_arg arg = {.ts = wait_count && timeout_us > 0 ? (uintptr_t)&ts : 0};
     io->stats.waits++;
-    if (u->ring.int_flags & 1) flags |= IORING_ENTER_REGISTERED_RING;
-    return io_uring_enter2((unsigned)u->ring.enter_ring_fd, submit, wait_count, flags | IORING_ENTER_EXT_ARG,
-                           (sigset_t *)&arg, sizeof arg);
+    return uring_enter(&u->ring, submit, wait_count, flags | IORING_ENTER_EXT_ARG, &arg);
 }
 
 static void scratch_free(struct uring *u) {
@@ -571,6 +570,7 @@ static bool setup_ring(struct uring *u, bool old_kernel, char *error) {
         struct io_uring_params params = {.flags = flags[i], .cq_entries = CQ_ENTRIES};
         outcome = io_uring_queue_init_params(SQ_ENTRIES, &u->ring, &params);
         if (outcome == 0) {
+            u->features = params.features;
             io_uring_ring_dontfork(&u->ring); /* a child's mapping would keep the ring's sockets open */
             return true;
         }
@@ -719,9 +719,8 @@ static bool init_with(struct io *io, bool incremental, char *error) {
         u->ring.ring_fd = -1;
         goto fail;
     }
-    /* Saves looking the descriptor up with every call; where it does not work, nothing is lost. */
-    (void)io_uring_register_ring_fd(&u->ring);
-    if (!(u->ring.features & IORING_FEAT_EXT_ARG) || !(u->ring.features & IORING_FEAT_CQE_SKIP)) {
+    uring_finish_setup(&u->ring);
+    if (!(u->features & IORING_FEAT_EXT_ARG) || !(u->features & IORING_FEAT_CQE_SKIP)) {
         snprintf(error, 160, "the kernel's io_uring is too old");
         goto fail;
     }
