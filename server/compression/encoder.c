@@ -3,8 +3,11 @@
 #include "server/compression/encoder.h"
 #include "common/base/mem.h"
 #include "server/value/compressed.h"
-#define LZ4_HC_STATIC_LINKING_ONLY /* for LZ4_attach_HC_dictionary; the library is linked statically */
+#define LZ4_HC_STATIC_LINKING_ONLY /* for LZ4_attach_HC_dictionary */
 #include <lz4hc.h>
+
+/* A shared LZ4 before 1.10 does not export it. Then the index is copied for each value. */
+#pragma weak LZ4_attach_HC_dictionary
 
 #define LEVEL           4 /* higher ones take twice the time, and gain 1 % */
 #define SAVED_SHARE_MIN 8 /* a value must shrink by one part in so many */
@@ -54,8 +57,12 @@ size_t value_encoder_memory(void) {
 
 bool value_encoder_compress(struct value_encoder *encoder, struct slice value, struct slice *block) {
     must(value.len <= COMPRESSIBLE_BYTES_MAX);
-    LZ4_resetStreamHC_fast(encoder->stream, LEVEL);
-    LZ4_attach_HC_dictionary(encoder->stream, encoder->index);
+    if (LZ4_attach_HC_dictionary) {
+        LZ4_resetStreamHC_fast(encoder->stream, LEVEL);
+        LZ4_attach_HC_dictionary(encoder->stream, encoder->index);
+    } else {
+        *encoder->stream = *encoder->index;
+    }
     int len = LZ4_compress_HC_continue(encoder->stream, value.ptr, encoder->block, (int)value.len,
                                        (int)sizeof(encoder->block));
     must(len > 0);

@@ -6,7 +6,7 @@
 #include "common/base/mem.h"
 #include "common/io/io_job.h"
 #include "server/value/compressed.h"
-#define ZDICT_STATIC_LINKING_ONLY /* for the trainer's parameters; the library is linked statically */
+#define ZDICT_STATIC_LINKING_ONLY /* for the trainer's parameters */
 #include <zdict.h>
 
 #define SAMPLES_MAX      2500
