@@ -5,6 +5,7 @@
 #include "server/script/lua/source.h"
 #include "server/script/lua/text.h"
 #include "server/script/lua/vm.h"
+#include <luajit-2.1/luajit.h>
 
 #define HANDLER_CALLS_MAX 200 /* of an error handler that keeps failing */
 
@@ -189,6 +190,30 @@ static int base_collectgarbage(lua_State *L) {
     return 1;
 }
 
+/* --- unpack --- */
+
+/* Until 2020, LuaJIT's unpack (the upvalue) crashed if the length of the range overflowed an int. */
+static int guarded_unpack(lua_State *L) {
+    luaL_checktype(L, 1, LUA_TTABLE);
+    int first = luaL_optint(L, 2, 1), last = luaL_optint(L, 3, (int)lua_objlen(L, 1));
+    if ((int64_t)last - first >= LUAI_MAXCSTACK) return luaL_error(L, "too many results to unpack");
+    lua_settop(L, 1);
+    lua_pushvalue(L, lua_upvalueindex(1));
+    lua_insert(L, 1);
+    lua_pushinteger(L, first);
+    lua_pushinteger(L, last);
+    lua_call(L, 3, LUA_MULTRET);
+    return lua_gettop(L);
+}
+
+/* The version number was the same from 2017 to 2023, so only the year tells. */
+static void guard_old_unpack(lua_State *L) {
+    if (strcmp(LUAJIT_COPYRIGHT, "Copyright (C) 2005-2021") > 0) return;
+    lua_getfield(L, LUA_GLOBALSINDEX, "unpack");
+    lua_pushcclosure(L, guarded_unpack, 1);
+    lua_setfield(L, -2, "unpack");
+}
+
 void lib_base_open(lua_State *L) {
     static const luaL_Reg functions[] = {{"setmetatable", base_setmetatable},
                                          {"pcall", base_pcall},
@@ -201,6 +226,7 @@ void lib_base_open(lua_State *L) {
                                          {"collectgarbage", base_collectgarbage},
                                          {NULL, NULL}};
     luaL_register(L, NULL, functions);
+    guard_old_unpack(L);
     lua_newtable(L); /* of strings */
     lua_getfield(L, -2, "string");
     lua_setfield(L, -2, "__index");

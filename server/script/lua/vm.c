@@ -75,6 +75,56 @@ static void *allocate(void *owner, void *ptr, size_t old, size_t size) {
     return take_spare(vm, class_of(size));
 }
 
+/* --- LuaJIT's own allocator --- */
+
+/* A LuaJIT without GC64, such as Ubuntu 22.04's, needs addresses below 2 GB. So its own allocator provides
+ * the memory, which is only counted and limited here. */
+
+static void *note_call(void *was_called, void *ptr, size_t old, size_t size) {
+    *(bool *)was_called = true;
+    return NULL;
+}
+
+static bool accepts_allocator(void) {
+    static _Thread_local bool is_known, accepts;
+    if (!is_known) lua_newstate(note_call, &accepts);
+    is_known = true;
+    return accepts;
+}
+
+static void set_builtin_bytes(struct vm *vm, size_t bytes) {
+    mem_charge((int64_t)bytes - (int64_t)vm->bytes);
+    vm->bytes = vm->charged = bytes;
+}
+
+static void *allocate_builtin(void *owner, void *ptr, size_t old, size_t size) {
+    struct vm *vm = owner;
+    size_t bytes = vm->bytes + size - (ptr ? old : 0);
+    if (bytes > vm->bytes && bytes > vm->bytes_max) return NULL;
+    void *block = vm->builtin_allocate(vm->builtin_heap, ptr, old, size);
+    if (block || size == 0) set_builtin_bytes(vm, bytes);
+    return block;
+}
+
+static lua_State *open_state(struct vm *vm) {
+    if (accepts_allocator()) return lua_newstate(allocate, vm);
+    lua_State *L = luaL_newstate();
+    if (L == NULL) return NULL;
+    vm->builtin_allocate = lua_getallocf(L, &vm->builtin_heap);
+    lua_setallocf(L, allocate_builtin, vm);
+    set_builtin_bytes(vm, (size_t)lua_gc(L, LUA_GCCOUNT, 0) * 1024 + (size_t)lua_gc(L, LUA_GCCOUNTB, 0));
+    return L;
+}
+
+/* LuaJIT releases its heap only if it finds its own allocator. So a finalizer must not call vm_of. */
+static void close_state(struct vm *vm) {
+    if (vm->builtin_allocate) {
+        lua_setallocf(vm->L, vm->builtin_allocate, vm->builtin_heap);
+        set_builtin_bytes(vm, 0);
+    }
+    lua_close(vm->L);
+}
+
 /* --- create and destroy --- */
 
 /* Every operation that can fail runs in a protected call, so a Lua panic is a bug of ours. */
@@ -90,7 +140,7 @@ struct vm *vm_create(void (*on_interrupt)(void *owner, lua_State *L), void *owne
     vm->owner = owner;
     vm->bytes_max = VM_UNLIMITED;
     memcpy(vm->random, &seed, sizeof(vm->random));
-    vm->L = lua_newstate(allocate, vm);
+    vm->L = open_state(vm);
     if (vm->L) {
         vm_enter(vm);
         lua_atpanic(vm->L, on_panic);
@@ -104,7 +154,7 @@ struct vm *vm_create(void (*on_interrupt)(void *owner, lua_State *L), void *owne
 
 void vm_destroy(struct vm **vm) {
     if (*vm == NULL) return;
-    if ((*vm)->L) lua_close((*vm)->L);
+    if ((*vm)->L) close_state(*vm);
     must((*vm)->charged == (*vm)->spare_bytes);
     for (size_t size_class = 0; size_class < VM_SPARE_CLASSES; size_class++)
         while ((*vm)->spare[size_class])

@@ -42,9 +42,11 @@ struct vm {
      * error. The script continues when it returns. */
     void (*on_interrupt)(void *owner, lua_State *L);
     void *owner;
-    void *extra;           /* borrowed: for the creator's use */
-    const char *stack_end; /* the lowest C stack address allowed; set by vm_enter */
-    uint16_t random[3];    /* of math.random */
+    void *extra;                /* borrowed: for the creator's use */
+    const char *stack_end;      /* the lowest C stack address allowed; set by vm_enter */
+    uint16_t random[3];         /* of math.random */
+    lua_Alloc builtin_allocate; /* LuaJIT's allocator, if it accepts no other; else NULL */
+    void *builtin_heap;
 };
 
 /* `open` creates the globals (see libraries.h) and returns the VM_SLOTS values that stay on the stack.
