@@ -4,6 +4,9 @@
 # these. Objects are kept by build type under build/<type>/, generated sources under build/<type>/gen/.
 # BUILD=release (default) | quick (for a first `make run` or `make docs`) | debug | asan | ubsan | cov | fuzz | arm64 (as debug, by a cross compiler)
 
+ifeq ($(filter grouped-target,$(.FEATURES)),)
+$(error Torc needs GNU make 4.3 or later)
+endif
 ifeq ($(patsubst docs,run,$(MAKECMDGOALS))$(wildcard build/release/torc-server),run)
 BUILD ?= quick
 endif
@@ -22,8 +25,8 @@ PREFIX ?= /usr/local
 CORES := $(shell nproc)
 OUT := build/$(BUILD)
 GEN := $(OUT)/gen
-# Where deps/pinned puts the versions of tools that the checks expect, if the system has others.
-export PATH := $(CURDIR)/build/pinned/bin:$(PATH)
+# Where deps/pinned puts the versions of tools that the checks expect, if the system has others. Only root's PATH has sbin.
+export PATH := $(CURDIR)/build/pinned/bin:$(PATH):/usr/sbin:/sbin
 export PYTHONPATH := $(CURDIR)/build/pinned/test/usr/lib/python3/dist-packages$(if $(PYTHONPATH),:$(PYTHONPATH))
 
 .DEFAULT_GOAL := all
@@ -92,19 +95,19 @@ CFLAGS_ALL = $(COMMON_CFLAGS) $(ARCH_CFLAGS) $(CFLAGS_$(BUILD)) $(CFLAGS)
 LDFLAGS_ALL := $(LDFLAGS_$(BUILD)) $(ARCH_LDFLAGS) $(LDFLAGS)
 COMPILE = $(CC) $(if $(filter yes,$(WERROR)),-Werror) $(CFLAGS_ALL)
 AR_LTO := $(if $(filter release,$(BUILD)),gcc-ar,ar)
-# These are linked statically if the system has them in that form. LIBS_FILE holds the resulting options.
-STATIC_LIBS := uring xxhash lz4 zstd luajit-5.1 stemmer utf8proc pcre2-8 $(if $(filter asan fuzz,$(BUILD)),,jemalloc)
+# STATIC_LIBS are linked statically if the system has them in that form. LIBS_FILE holds the resulting options.
+LINKED_LIBS := uring xxhash lz4 zstd luajit-5.1 stemmer utf8proc pcre2-8 $(if $(filter asan fuzz,$(BUILD)),,jemalloc)
+STATIC_LIBS := $(LINKED_LIBS)
 LIBS_FILE := $(OUT)/libs
 # It also has this option, if the linker and the C library support it. Plain relocations take 700 kB of resident memory.
 # Other builds use mold, and Debian 12's packs them in a form that the loader rejects.
 PACK_RELOCATIONS := $(if $(filter release,$(BUILD)),-z pack-relative-relocs)
 LIBS := -Wl,--as-needed @$(LIBS_FILE) -lssl -lcrypto -lm -lpthread -ldl
 
-# Debian 12 has llhttp as source only. Without that source, the system's library is linked.
+# Debian 12 has llhttp as source only. Without that source, LIBS_FILE names the system's llhttp, or else http-parser.
 LLHTTP_SRC := $(wildcard /usr/share/llhttp/*.c)
 LLHTTP_CFLAGS := $(if $(LLHTTP_SRC),-isystem /usr/share/include/llhttp)
 LLHTTP_OBJ := $(patsubst /usr/share/%.c,$(OUT)/obj/%.o,$(LLHTTP_SRC))
-LIBS += $(if $(LLHTTP_SRC),,-lllhttp)
 
 # --- what there is -------------------------------------------------------------------------------------------------
 
@@ -176,17 +179,29 @@ $(shell echo '$(TORC_COMMIT)' | cmp -s - $(OUT)/commit || echo '$(TORC_COMMIT)' 
 $(OUT)/obj/common/base/version.o: $(OUT)/commit
 $(OUT)/obj/common/base/version.o: CFLAGS_ALL += -DTORC_COMMIT='"$(TORC_COMMIT:-dirty=)"' -DTORC_DIRTY=$(if $(filter %-dirty,$(TORC_COMMIT)),1,0)
 
-# Missing packages are named before anything is generated or compiled.
+# Missing or old packages are named before anything is generated or compiled.
 PROBE_FLAGS := $(ARCH_CFLAGS) $(CFLAGS) $(ARCH_LDFLAGS) $(LDFLAGS)
-$(LIBS_FILE): deps/packages $(FLAGS_FILE)
-	@CC='$(CC)' CFLAGS='$(PROBE_FLAGS)' deps/install --check
-	@for name in $(STATIC_LIBS); do \
+$(LIBS_FILE): deps/packages deps/versions $(FLAGS_FILE)
+	@CC='$(CC)' CFLAGS='$(PROBE_FLAGS)' PYTHON='$(PYTHON)' deps/install --check
+	@for name in $(filter $(STATIC_LIBS),$(LINKED_LIBS)); do \
 		echo 'int main(void) { return 0; }' | $(CC) $(PROBE_FLAGS) -x c - -l:lib$$name.a -o /dev/null 2>/dev/null && \
 			echo -l:lib$$name.a || echo -l$$name; \
 	done > $@.part
+	@echo $(addprefix -l,$(filter-out $(STATIC_LIBS),$(LINKED_LIBS))) >> $@.part
+ifeq ($(LLHTTP_SRC),)
+	@if $(CC) $(PROBE_FLAGS) -E -include llhttp.h -x c /dev/null >/dev/null 2>&1; then echo -lllhttp; else echo -lhttp_parser; fi >> $@.part
+endif
 	@printf '#include <features.h>\n#if __GLIBC_PREREQ(2, 36)\nint main(void) { return 0; }\n#endif\n' | \
 		$(CC) $(PROBE_FLAGS) -x c - $(PACK_RELOCATIONS) -Wl,--fatal-warnings -o /dev/null 2>/dev/null && \
 		echo $(PACK_RELOCATIONS) >> $@.part; mv -f $@.part $@
+
+# Each build looks for the optional libraries, so one that is installed later is used.
+OPTIONAL_HEADER := $(GEN)/base/optional_libraries.h
+FIND_OPTIONAL := CC='$(CC)' CFLAGS='$(PROBE_FLAGS)' deps/optional $(OPTIONAL_HEADER)
+$(if $(wildcard $(OPTIONAL_HEADER)),$(shell $(FIND_OPTIONAL)))
+$(call obj,server/search/shapes/relation.c server/search/text/chinese.c) lint lint-added: $(OPTIONAL_HEADER)
+$(OPTIONAL_HEADER): | $(LIBS_FILE)
+	@$(FIND_OPTIONAL)
 
 $(OUT)/obj/%.o: %.c $(FLAGS_FILE) | $(GENERATED) $(LIBS_FILE)
 	@mkdir -p $(@D)
@@ -438,7 +453,7 @@ fuzz: ## run each fuzzer (FUZZ_SECONDS=60 ONLY=word); corpora stay in build/fuzz
 
 .PHONY: soak
 soak: ## the longest runs: many seeds, planted bugs, fuzzers, old releases
-	@deps/install build test fuzz released arm64
+	@deps/install build test fuzz released old-system arm64
 	@utils/test-all --soak $(STEPS)
 
 .PHONY: cov

@@ -1,6 +1,8 @@
 """The licences that accompany the programs. As a script, it prints Torc's own copyright file.
 
 Each installed file is named "copyright", because Debian's slim images discard all other documentation."""
+from __future__ import annotations
+
 import pathlib
 import re
 import sys

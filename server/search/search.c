@@ -1,6 +1,7 @@
 /* See search.h. */
 #include "server/search/search.h"
 #include "commands/command_ids.h"
+#include "common/base/log.h"
 #include "common/base/num.h"
 #include "common/metrics/info.h"
 #include "common/search/merge.h"
@@ -11,6 +12,7 @@
 #include "server/search/commands/commands.h"
 #include "server/search/commands/purge.h"
 #include "server/search/index/index.h"
+#include "server/search/library/library.h"
 #include "server/search/options.h"
 
 #define REST_US 1000
@@ -194,7 +196,10 @@ static void work(void *self, struct loop *loop) {
 }
 
 static void note_second(void *self, struct loop *loop) {
-    ((struct search *)self)->checks_expiry = true;
+    struct search *search = self;
+    search->checks_expiry = true;
+    const char *warning = search_library_take_warning();
+    if (warning) log_warning(search->graphs.log, "Search: %s", warning);
 }
 
 static void expire(void *self, struct loop *loop) {

@@ -3,15 +3,17 @@ import json
 import random
 import struct
 
-from lib import wait_until
+from lib import optional, wait_until
 
 from .client import Client, Fault
 from .dataset import PREFIX, TIMED_DB, Dataset
 from .row import Command, Row, Value, pairs
 
 VECTOR = "VECTOR HNSW 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2"
-SCHEMAS = {"HASH": "sku NUMERIC blurb TEXT PHONETIC dm:en area GEOSHAPE FLAT spot " + VECTOR,
-           "JSON": "$.sku AS sku NUMERIC $.blurb AS blurb TEXT PHONETIC dm:en $.area AS area GEOSHAPE FLAT $.spot AS spot "
+HAS_SHAPES = not optional.SHAPES & optional.missing()
+AREA = "GEOSHAPE FLAT" if HAS_SHAPES else "TAG"
+SCHEMAS = {"HASH": f"sku NUMERIC blurb TEXT PHONETIC dm:en area {AREA} spot " + VECTOR,
+           "JSON": f"$.sku AS sku NUMERIC $.blurb AS blurb TEXT PHONETIC dm:en $.area AS area {AREA} $.spot AS spot "
                    + VECTOR.replace("HNSW 6", "SVS-VAMANA 8 COMPRESSION LVQ4")}
 INDEXES = [(db, kind) for db in (0, TIMED_DB) for kind in SCHEMAS]
 
@@ -91,7 +93,8 @@ def check_queries(client: Client, data: Dataset, when: str) -> None:
         queries: dict[tuple, list[bytes]] = {("couch sopha", "SORTBY", "sku"): sorted(skus, key=skus.__getitem__)}
         for name, sku in skus.items():
             queries["w%d @sku:[%d %d]" % (sku, sku, sku), "VERBATIM"] = [name]
-            queries["@area:[INTERSECTS $s]", "PARAMS", 2, "s", "POINT(%d 1)" % sku, "DIALECT", 2] = [name]
+            if HAS_SHAPES:
+                queries["@area:[INTERSECTS $s]", "PARAMS", 2, "s", "POINT(%d 1)" % sku, "DIALECT", 2] = [name]
             queries["*=>[KNN 1 @spot $v]", "PARAMS", 2, "v", struct.pack("<2f", sku, 1), "DIALECT", 2] = [name]
         replies = client.run(db, [("FT.SEARCH", "alias:" + kind, *query, "NOCONTENT") for query in queries])
         for (query, names), reply in zip(queries.items(), replies):

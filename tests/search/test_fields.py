@@ -10,6 +10,7 @@ import redis
 from lib import Deployment, wait_until
 from lib.levels import refused
 from lib.moves import start_move, wait_for_plan
+from lib.optional import CHINESE, SHAPES, needs
 from lib.resp import replies
 from lib.scaling import CLUSTER_MODE
 from lib.shards import start_shards
@@ -37,6 +38,7 @@ def box(left, bottom, right, top):
 
 # --- shapes ---
 
+@needs(SHAPES)
 def test_flat_boxes_of_all_sizes_follow_a_model(sandbox):
     server, rng, boxes = sandbox.server(), random.Random(1), {}
 
@@ -61,6 +63,7 @@ def test_flat_boxes_of_all_sizes_follow_a_model(sandbox):
             assert related(server, relation, box(*query)).split() == sorted(key for key, value in boxes.items() if holds(value, query))
 
 
+@needs(SHAPES)
 def test_shapes_on_the_sphere(sandbox):
     server = sandbox.server()
     run(server, "FT.CREATE i ON JSON SCHEMA $.g AS g GEOSHAPE")
@@ -81,6 +84,7 @@ def test_shapes_on_the_sphere(sandbox):
         assert related(server, relation, shape) == expected, (relation, shape)
 
 
+@needs(SHAPES)
 def test_large_polygons_are_compared_alike_with_and_without_a_helper(sandbox):
     server = sandbox.server()
     run(server, "FT.CREATE i SCHEMA g GEOSHAPE FLAT")
@@ -94,6 +98,7 @@ def test_large_polygons_are_compared_alike_with_and_without_a_helper(sandbox):
         assert plain == atomic and sorted(plain[1:]) == expected.encode().split()
 
 
+@needs(SHAPES)
 def test_a_knn_filter_with_a_shape_is_not_tested_in_the_graph(sandbox):
     """There it could not wait for the helper thread. This graph is so poor that only a scan gives exact results."""
     server, rng = sandbox.server(), random.Random(1)
@@ -104,6 +109,7 @@ def test_a_knn_filter_with_a_shape_is_not_tested_in_the_graph(sandbox):
         assert find(server, "@g:[WITHIN $s]=>[KNN 1 @v $v]", "PARAMS", 4, "s", box(0, 0, 9, 9), "v", vectors[n]) == str(n)
 
 
+@needs(SHAPES)
 def test_a_bad_shape_is_explained(sandbox):
     server = sandbox.server()
     run(server, "FT.CREATE i SCHEMA g GEOSHAPE")
@@ -117,6 +123,7 @@ def test_a_bad_shape_is_explained(sandbox):
             related(server, "WITHIN", shape)
 
 
+@needs(SHAPES)
 def test_a_query_tests_only_the_shapes_nearby(sandbox):
     server = sandbox.server()
     run(server, "FT.CREATE i SCHEMA g GEOSHAPE FLAT")
@@ -127,6 +134,7 @@ def test_a_query_tests_only_the_shapes_nearby(sandbox):
 
 # --- words ---
 
+@needs(SHAPES | CHINESE)
 def test_sounds_and_languages_across_shards(sandbox):
     proxy = start_shards(sandbox, 2).proxy
     run(proxy, "FT.CREATE i LANGUAGE_FIELD l SCHEMA t TEXT n TEXT PHONETIC dm:fr g GEOSHAPE",
@@ -148,6 +156,7 @@ def test_sounds_and_languages_across_shards(sandbox):
 
 # --- libraries and peers ---
 
+@needs(SHAPES | CHINESE)
 def test_libraries_are_loaded_on_demand_and_a_missing_one_loses_nothing(sandbox):
     for name in ("libgeos_c.so.1", "libfriso.so.0"):
         (sandbox.folder / name).touch()
@@ -160,16 +169,21 @@ def test_libraries_are_loaded_on_demand_and_a_missing_one_loses_nothing(sandbox)
         with pytest.raises(redis.ResponseError, match="needs the package lib"):
             run(lacking, f"FT.CREATE {number} {definition}")
     lacking.follow(primary)
-    for number in range(2):
+    assert find(lacking, "*", index="plain") == "k"
+    run(primary, "HSET k l chinese")
+    wait_until(lambda: run(lacking, "HGET k l"), "the replica has the language")
+    for index in 0, 1, "plain":
         with pytest.raises(redis.ResponseError, match="needs the package lib"):
-            find(lacking, "*", index=number)
+            find(lacking, "*", index=index)
+    wait_until(lambda: lacking.log().count("needs the package lib") == 2, "the log names both libraries")
     run(lacking, "SAVE")
     lacking.stop()
     del lacking.env["LD_LIBRARY_PATH"]
     lacking.start()
-    assert find(lacking, "*", index=0) == find(lacking, "同步", index=1) == "k"
+    assert find(lacking, "*", index=0) == find(lacking, "同步", index=1) == find(lacking, "同步", index="plain") == "k"
 
 
+@needs(SHAPES | CHINESE)
 def test_the_last_release_is_sent_no_extended_definition(sandbox, released):
     primary, old = sandbox.server(), sandbox.server(program=released / "torc-server")
     old.follow(primary)
@@ -180,6 +194,7 @@ def test_the_last_release_is_sent_no_extended_definition(sandbox, released):
                 run(primary, carrier + line)
 
 
+@needs(SHAPES)
 def test_the_record_for_redis_has_the_whole_definition(sandbox):
     server, path = sandbox.server("--dir", sandbox.folder), sandbox.folder / "dump.rdb"
     before = run(server, "FT.CREATE i LANGUAGE malay SCHEMA g GEOSHAPE FLAT h GEOSHAPE t TEXT PHONETIC dm:en", "HSET k t John", "SAVE",

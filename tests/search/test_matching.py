@@ -1,6 +1,7 @@
 """Real text, parameters, hybrid scores and selectors, on one server and across shards."""
 import pytest
 
+from lib.optional import CHINESE, needs
 from lib.resp import TextConnection
 from lib.shards import start_shards
 
@@ -97,6 +98,7 @@ def test_an_expander_adds_only_its_own_words(sandbox):
     assert {name: sorted(run("FT.SEARCH", "i", "night", "NOCONTENT", "EXPANDER", name)[1:]) for name in words} == words
 
 
+@needs(CHINESE)
 def test_a_document_can_be_read_while_the_dictionary_loads(sandbox):
     c = sandbox.server("--save", "").connect()
     for command in "FT.CREATE i LANGUAGE_FIELD l SCHEMA t TEXT", "MULTI", "HSET k l chinese t x", "FT.GET i k":

@@ -314,7 +314,9 @@ bool search_index_awaits_dictionary(const struct search_index *index) {
 }
 
 const char *search_index_library_error(const struct search_index *index) {
-    return index->contents->extractor.lacks_library ? search_schema_load_libraries(index->schema) : NULL;
+    if (!index->contents->extractor.lacks_library) return NULL;
+    const char *error = search_schema_load_libraries(index->schema);
+    return error ? error : search_chinese_error(); /* a document has asked for it, in its LANGUAGE_FIELD */
 }
 
 /* Returns false if no key is ready. */

@@ -15,9 +15,10 @@ struct search_symbol {
 };
 
 struct search_library {
-    const char *feature, *file, *package;
-    const struct search_symbol *symbols; /* ends with a NULL name */
+    const char *feature, *file, *package; /* file: NULL if the build did not find the library */
+    const struct search_symbol *symbols;  /* ends with a NULL name */
     bool was_tried;
+    struct search_library *next_unreported;
     char error[384];
 };
 
@@ -25,5 +26,7 @@ struct search_library {
 const char *search_library_load(struct search_library *library);
 /* Records that the library's data is unusable. */
 void search_library_fail(struct search_library *library, const char *package, const char *reason);
+/* The text of a failure that this function has not returned yet, or NULL. */
+const char *search_library_take_warning(void);
 
 #endif

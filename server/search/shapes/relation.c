@@ -2,13 +2,16 @@
  * only while it is compared, so that all lasting memory is the index's own, and counted. */
 #define GEOS_USE_ONLY_R_API
 #include "server/search/shapes/relation.h"
+#include "base/optional_libraries.h"
 #include "common/base/mem.h"
 #include "server/search/library/library.h"
 #include "server/search/shapes/sphere.h"
-#include <geos_c.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
+
+#ifdef LIBRARY_GEOS
+#include <geos_c.h>
 
 #define EDGE_PAIRS_MAX        4000000 /* that a check may have to compare: it cannot yield */
 #define FEW_POINTS            128
@@ -36,7 +39,7 @@
 
 static struct { FUNCTIONS(SEARCH_LIBRARY_POINTER) } api;
 static const struct search_symbol symbols[] = {FUNCTIONS(SEARCH_LIBRARY_SYMBOL){0}};
-static struct search_library library = {"GEOSHAPE", "libgeos_c.so.1", "libgeos-c1v5 or libgeos-c1t64",
+static struct search_library library = {"GEOSHAPE", LIBRARY_GEOS, "libgeos-c1v5 or libgeos-c1t64",
                                         .symbols = symbols};
 static _Thread_local GEOSContextHandle_t geos;
 
@@ -224,3 +227,28 @@ enum search_shape_verdict search_shape_compare(struct search_shape_clause *claus
     geos = lasting;
     return verdict;
 }
+
+#else /* no shape passes its check, so none is compared */
+
+const char *search_geometry_error(void) {
+    static struct search_library missing = {"GEOSHAPE", .package = "libgeos-dev"};
+    return search_library_load(&missing);
+}
+
+const char *search_shape_check(const struct search_shape *shape, uint64_t *edge_pairs) {
+    return search_geometry_error();
+}
+
+void search_shape_clause_deinit(struct search_shape_clause *clause) {}
+
+enum search_shape_verdict search_shape_compare_quickly(struct search_shape_clause *clause,
+                                                       const struct search_shape *shape, uint64_t *work) {
+    return SEARCH_SHAPE_FAILED;
+}
+
+enum search_shape_verdict search_shape_compare(struct search_shape_clause *clause,
+                                               const struct search_shape *shape) {
+    return SEARCH_SHAPE_FAILED;
+}
+
+#endif

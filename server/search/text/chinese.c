@@ -2,11 +2,10 @@
  * characters. Both see only valid Chinese characters, a few at a time. Friso would read its dictionary in one
  * step, so it is fed from here. Each line of that is word/synonyms, with an optional /frequency. */
 #include "server/search/text/chinese.h"
+#include "base/optional_libraries.h"
 #include "common/base/num.h"
 #include "common/base/unicode.h"
 #include "server/search/library/library.h"
-#include <friso/friso.h>
-#include <opencc/opencc.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -18,6 +17,19 @@
 #define WORD_BYTES_MAX  15
 #define LINES_PER_STEP  64
 #define BUCKETS         262139
+
+static uint32_t character_at(struct slice text, size_t at) {
+    return at < text.len ? unicode_next(&(struct slice){text.ptr + at, text.len - at}) : 0;
+}
+
+bool search_chinese_is_at(struct slice text, size_t at) {
+    uint32_t character = character_at(text, at);
+    return character >= FIRST_CHARACTER && character <= LAST_CHARACTER;
+}
+
+#if defined LIBRARY_FRISO && defined LIBRARY_OPENCC
+#include <friso/friso.h>
+#include <opencc/opencc.h>
 
 #define FRISO_FUNCTIONS(X)                                                                                   \
     X(friso_init_config)                                                                                     \
@@ -36,9 +48,8 @@ static struct {
 } api;
 static const struct search_symbol friso_symbols[] = {FRISO_FUNCTIONS(SEARCH_LIBRARY_SYMBOL){0}};
 static const struct search_symbol opencc_symbols[] = {OPENCC_FUNCTIONS(SEARCH_LIBRARY_SYMBOL){0}};
-static struct search_library friso = {"Chinese", "libfriso.so.0", "libfriso0", .symbols = friso_symbols};
-static struct search_library opencc = {"Chinese", "libopencc.so.1.1", "libopencc1.1",
-                                       .symbols = opencc_symbols};
+static struct search_library friso = {"Chinese", LIBRARY_FRISO, "libfriso0", .symbols = friso_symbols};
+static struct search_library opencc = {"Chinese", LIBRARY_OPENCC, "libopencc", .symbols = opencc_symbols};
 
 static const char *const parts[] = {"main",   "admin", "chars", "cn-mz",  "cn-place", "company", "festival",
                                     "flname", "food",  "lang",  "nation", "net",      "org",     "touris"};
@@ -118,15 +129,6 @@ void search_chinese_load_step(void) {
 
 /* --- text --- */
 
-static uint32_t character_at(struct slice text, size_t at) {
-    return at < text.len ? unicode_next(&(struct slice){text.ptr + at, text.len - at}) : 0;
-}
-
-bool search_chinese_is_at(struct slice text, size_t at) {
-    uint32_t character = character_at(text, at);
-    return character >= FIRST_CHARACTER && character <= LAST_CHARACTER;
-}
-
 /* Each character is converted alone, so that the result does not depend on its neighbours. */
 void search_chinese_simplify(char *text, size_t len) {
     if (search_chinese_error()) return;
@@ -158,3 +160,29 @@ size_t search_chinese_word_bytes(struct slice text) {
     const friso_token_entry *word = api.next_mmseg_token(&chinese.splitter, &chinese.config, chinese.task);
     return (size_t)num_clamp(word && word->offset == 0 ? word->length : 0, CHARACTER_BYTES, (int64_t)len);
 }
+
+#else /* as after a failure to load */
+
+#ifdef LIBRARY_FRISO
+static struct search_library missing = {"Chinese", .package = "libopencc-dev"};
+#else
+static struct search_library missing = {"Chinese", .package = "libfriso-dev"};
+#endif
+
+const char *search_chinese_error(void) {
+    return search_library_load(&missing);
+}
+
+bool search_chinese_is_loaded(void) {
+    return true;
+}
+
+void search_chinese_load_step(void) {}
+
+void search_chinese_simplify(char *text, size_t len) {}
+
+size_t search_chinese_word_bytes(struct slice text) {
+    return CHARACTER_BYTES;
+}
+
+#endif
