@@ -9,6 +9,15 @@
 
 #define HANDLER_CALLS_MAX 200 /* of an error handler that keeps failing */
 
+/* Makes the arguments the `count` operands of a table operation, and returns the table's index. */
+static inline int table_operands(lua_State *L, int required, int count) {
+    int given = lua_gettop(L);
+    luaL_checktype(L, 1, LUA_TTABLE);
+    if (given < required) luaL_argerror(L, given + 1, "value expected");
+    if (given != count) lua_settop(L, count);
+    return 1;
+}
+
 /* --- metatables --- */
 
 /* Shared values only expose a read-only view of their metatable. Among read-only tables, only _G has one.
@@ -30,59 +39,46 @@ static int base_getmetatable(lua_State *L) {
     return 1;
 }
 
+/* A view is one case of a table with a protected metatable, so other tables need no test for it. */
 static int base_setmetatable(lua_State *L) {
-    luaL_checktype(L, 1, LUA_TTABLE);
-    if (!lua_isnoneornil(L, 2))
-        luaL_checktype(L, 2, LUA_TTABLE);
-    else
-        luaL_argcheck(L, lua_gettop(L) >= 2, 2, "nil or table expected");
-    frozen_check(L, 1);
-    if (luaL_getmetafield(L, 1, "__metatable")) return luaL_error(L, "cannot change a protected metatable");
-    lua_settop(L, 2);
-    lua_setmetatable(L, 1);
-    return 1;
+    bool is_given = lua_gettop(L) >= 2;
+    table_operands(L, 1, 2);
+    if (!is_given) return luaL_argerror(L, 2, "nil or table expected");
+    if (!lua_isnil(L, 2)) luaL_checktype(L, 2, LUA_TTABLE);
+    if (!luaL_getmetafield(L, 1, "__metatable")) return lua_setmetatable(L, 1); /* always 1 */
+    return frozen_is(L, 1) ? frozen_raise(L) : luaL_error(L, "cannot change a protected metatable");
 }
 
 /* --- raw access --- */
 
+/* Returns the stack index of the real table in which to look up the key on top. */
+static inline int readable(lua_State *L, int view_or_table) {
+    if (!frozen_is(L, view_or_table)) return view_or_table;
+    frozen_push_inside(L, view_or_table);
+    lua_insert(L, -2); /* below the key, so it is never among the results */
+    return -2;
+}
+
 static int base_rawget(lua_State *L) {
-    luaL_checktype(L, 1, LUA_TTABLE);
-    luaL_checkany(L, 2);
-    lua_settop(L, 2);
-    if (frozen_is(L, 1)) {
-        frozen_push_inside(L, 1);
-        lua_replace(L, 1);
-    }
-    lua_rawget(L, 1);
+    lua_rawget(L, readable(L, table_operands(L, 2, 2)));
     return 1;
 }
 
 static int base_rawset(lua_State *L) {
-    luaL_checktype(L, 1, LUA_TTABLE);
-    luaL_checkany(L, 2);
-    luaL_checkany(L, 3);
-    frozen_check(L, 1);
-    lua_settop(L, 3);
+    frozen_check(L, table_operands(L, 3, 3));
     lua_rawset(L, 1);
     return 1;
 }
 
 static int base_next(lua_State *L) {
-    luaL_checktype(L, 1, LUA_TTABLE);
-    lua_settop(L, 2);
-    if (unlikely(frozen_is(L, 1))) {
-        frozen_push_inside(L, 1);
-        lua_replace(L, 1);
-    }
-    if (lua_next(L, 1)) return 2;
-    lua_pushnil(L);
-    return 1;
+    int results = 1 + lua_next(L, readable(L, table_operands(L, 1, 2)));
+    if (results == 1) lua_pushnil(L);
+    return results;
 }
 
-/* Upvalues: LuaJIT's own `next`, for which its interpreter has a fast path, and base_next. */
+/* Upvalues: LuaJIT's `next`, with which loops are fastest, and ours, which sees through views. */
 static int base_pairs(lua_State *L) {
-    luaL_checktype(L, 1, LUA_TTABLE);
-    lua_pushvalue(L, lua_upvalueindex(unlikely(frozen_is(L, 1)) ? 2 : 1));
+    lua_pushvalue(L, lua_upvalueindex(1 + frozen_is(L, table_operands(L, 1, 1))));
     lua_pushvalue(L, 1);
     lua_pushnil(L);
     return 3;
@@ -134,18 +130,16 @@ static int base_xpcall(lua_State *L) {
 
 /* --- loading --- */
 
-/* Loads source text only: bytecode could escape the sandbox. */
-static int load_text(lua_State *L, const char *text, size_t len, const char *name) {
-    if (source_load(L, (struct slice){text, len}, name, false) == 0) return 1;
+/* Returns the function, or the message together with the nil that lies ready below it. */
+static int compile(lua_State *L, struct slice source, const char *name) {
     lua_pushnil(L);
-    lua_insert(L, -2);
-    return 2;
+    return source_load(L, source, name, false) == LUA_OK ? 1 : 2;
 }
 
 static int base_loadstring(lua_State *L) {
-    size_t len;
-    const char *text = luaL_checklstring(L, 1, &len);
-    return load_text(L, text, len, luaL_optstring(L, 2, text));
+    struct slice source;
+    source.ptr = luaL_checklstring(L, 1, &source.len);
+    return compile(L, source, luaL_checkstring(L, lua_isnoneornil(L, 2) ? 1 : 2));
 }
 
 /* Calls the reader function for pieces of source until it returns none. */
@@ -166,7 +160,7 @@ static int base_load(lua_State *L) {
         text_add(&all, piece, len);
         lua_pop(L, 1);
     }
-    return load_text(L, all.len ? all.ptr : "", all.len, name);
+    return compile(L, (struct slice){all.len ? all.ptr : "", all.len}, name);
 }
 
 /* --- the collector --- */
