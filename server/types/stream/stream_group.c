@@ -44,11 +44,12 @@ bool stream_group_needs_cap(const struct stream *s, const struct stream_group *g
     return g->entries_read > (int64_t)s->entries_added && version_announces_at_least(8, 10);
 }
 
+/* One entry changes sides. */
 void stream_group_advance(const struct stream *s, struct stream_group *g, struct stream_id id) {
-    int64_t one_more = (int64_t)((uint64_t)g->entries_read + 1); /* Redis goes round, too */
-    g->entries_read = counter_holds(s, g) ? one_more : stream_count_up_to(s, id);
-    if (stream_group_needs_cap(s, g)) g->entries_read = (int64_t)s->entries_added;
+    g->entries_read =
+        counter_holds(s, g) ? (int64_t)((uint64_t)g->entries_read + 1) : stream_count_up_to(s, id);
     g->last_id = id;
+    if (stream_group_needs_cap(s, g)) g->entries_read = other_side(s, 0);
 }
 
 bool stream_group_lag(const struct stream *s, const struct stream_group *g, int64_t *lag) {

@@ -5,7 +5,7 @@
 #include "server/types/stream/commands/stream_delete.h"
 #include "commands/command_ids.h"
 #include "common/base/num.h"
-#include "server/keyspace/request/call.h"
+#include "server/types/stream/commands/stream_options.h"
 
 bool stream_refs_parse(struct slice word, enum stream_refs *refs) {
     static const char *const words[] = {
@@ -207,51 +207,46 @@ enum outcome { NOT_FOUND = -1, DELETED = 1, STILL_REFERRED_TO = 2 }; /* the repl
 
 struct delete_request {
     enum stream_refs refs;
-    int first_id, id_count; /* arguments */
+    struct stream_id_block ids;
 };
 
+static bool parse_refs(struct call *call, void *request, int *at) {
+    return stream_refs_parse(call->argv[*at], &((struct delete_request *)request)->refs);
+}
+
+static bool parse_ids(struct call *call, void *request, int *at) {
+    return stream_id_block_read(call, at, &((struct delete_request *)request)->ids, INT64_MAX,
+                                "ERR Number of IDs must be a positive integer",
+                                "ERR The `numids` parameter must match the number of arguments");
+}
+
 static bool parse_delete(struct call *call, int arg, struct delete_request *r) {
+    static const struct stream_option options[] = {{"ids", 1, parse_ids, false},
+                                                   {"acked", 0, parse_refs, true},
+                                                   {"delref", 0, parse_refs, true},
+                                                   {"keepref", 0, parse_refs, true},
+                                                   {0}};
     *r = (struct delete_request){.refs = STREAM_KEEPREF};
-    bool refs_given = false;
-    const char *error = NULL;
-    for (int i = arg; i < call->argc && error == NULL; i++) {
-        int64_t count;
-        if (!refs_given && stream_refs_parse(call->argv[i], &r->refs)) {
-            refs_given = true;
-        } else if (!slice_is(call->argv[i], "ids") || i + 1 == call->argc) {
-            error = ERR_SYNTAX;
-        } else if (!call_int64_range(call, ++i, 1, INT64_MAX, &count,
-                                     "ERR Number of IDs must be a positive integer")) {
-            return false;
-        } else if (count > call->argc - i - 1) {
-            error = "ERR The `numids` parameter must match the number of arguments";
-        } else {
-            r->first_id = i + 1;
-            r->id_count = (int)count;
-            i += r->id_count;
-        }
-    }
-    if (error == NULL && r->id_count == 0) error = ERR_SYNTAX;
-    if (error) resp_error(call->reply, error);
-    return error == NULL;
+    if (!stream_options_read(call, options, r, &arg)) return false;
+    return arg == call->argc || call_fail(call, ERR_SYNTAX); /* the arity leaves no way around IDS */
 }
 
 static void answer_none_found(struct call *call, const struct delete_request *r) {
-    resp_array(call->reply, (size_t)r->id_count);
-    for (int i = 0; i < r->id_count; i++)
+    resp_array(call->reply, (size_t)r->ids.count);
+    for (int i = 0; i < r->ids.count; i++)
         resp_int(call->reply, NOT_FOUND);
 }
 
 /* With a group (XACKDEL), only ids that are pending in it are considered, and these are acknowledged. */
 static void delete_ids(struct call *call, struct key_ref *ref, struct stream_group *g,
                        const struct delete_request *r) {
-    if (!stream_ids_valid(call, r->first_id, r->id_count)) return;
+    if (!stream_ids_valid(call, r->ids.first, r->ids.count)) return;
     struct deletion d = deletion_begin(call, ref);
     struct stream_id id, readable = r->refs == STREAM_ACKED ? read_by_all(d.stream) : STREAM_ID_MAX;
     struct stream_id_list acked = {0}, unreferred = {0}, deleted = {0};
-    resp_array(call->reply, (size_t)r->id_count);
-    for (int i = 0; i < r->id_count; i++) {
-        stream_id_parse(call->argv[r->first_id + i], 0, &id);
+    resp_array(call->reply, (size_t)r->ids.count);
+    for (int i = 0; i < r->ids.count; i++) {
+        stream_id_parse(call->argv[r->ids.first + i], 0, &id);
         if (g && !acknowledge(&d, g, id, &acked)) {
             resp_int(call->reply, NOT_FOUND);
         } else if (r->refs == STREAM_ACKED &&

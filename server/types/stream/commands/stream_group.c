@@ -8,6 +8,7 @@
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/types/stream/commands/stream_common.h"
+#include "server/types/stream/commands/stream_options.h"
 
 /* --- what the subcommands share --- */
 
@@ -34,35 +35,35 @@ static struct stream_group *open_group(struct call *call, struct key_ref *ref) {
     return g;
 }
 
+static bool check_argc(struct call *call, int argc_max) {
+    if (call->argc > argc_max) call_error_subcommand(call);
+    return call->argc <= argc_max;
+}
+
 struct position_request {
     bool make_stream;
     int64_t entries_read;
     int entries_read_arg;
 };
 
-/* What may follow the id of CREATE and SETID. */
-static bool parse_position(struct call *call, struct position_request *r, bool creates) {
-    *r = (struct position_request){.entries_read = STREAM_READ_UNKNOWN};
-    for (int i = 5; i < call->argc; i++) {
-        if (creates && slice_is(call->argv[i], "mkstream")) {
-            r->make_stream = true;
-        } else if (slice_is(call->argv[i], "entriesread") && i + 1 < call->argc) {
-            if (!call_int64(call, ++i, &r->entries_read)) return false;
-            r->entries_read_arg = i;
-            if (r->entries_read < 0 && r->entries_read != STREAM_READ_UNKNOWN)
-                return call_fail(call, "ERR value for ENTRIESREAD must be positive or -1");
-        } else {
-            call_error_subcommand(call);
-            return false;
-        }
-    }
+static bool parse_make_stream(struct call *call, void *request, int *at) {
+    ((struct position_request *)request)->make_stream = true;
     return true;
 }
 
-/* No option may come twice. */
-static bool check_argc(struct call *call, int argc_max) {
-    if (call->argc > argc_max) call_error_subcommand(call);
-    return call->argc <= argc_max;
+static bool parse_entries_read(struct call *call, void *request, int *at) {
+    struct position_request *r = request;
+    r->entries_read_arg = ++*at;
+    if (!call_int64(call, *at, &r->entries_read)) return false;
+    return r->entries_read >= -1 || call_fail(call, "ERR value for ENTRIESREAD must be positive or -1");
+}
+
+static bool parse_position(struct call *call, struct position_request *r, bool creates) {
+    static const struct stream_option options[] = {
+        {"mkstream", 0, parse_make_stream, false}, {"entriesread", 1, parse_entries_read, false}, {0}};
+    int at = 5;
+    *r = (struct position_request){.entries_read = STREAM_READ_UNKNOWN};
+    return stream_options_read(call, creates ? options : options + 1, r, &at) && check_argc(call, at);
 }
 
 /* The id argv[4], where `$` is the last one of the stream (NULL: there is none yet). */

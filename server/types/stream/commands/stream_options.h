@@ -16,6 +16,14 @@ struct stream_option {
 /* Reads options until argv[*at] is none, or the arguments end. False: an error was replied. */
 bool stream_options_read(struct call *call, const struct stream_option *table, void *request, int *at);
 
+struct stream_id_block {
+    int first, count; /* arguments */
+};
+
+/* Stores the option `IDS numids id...`, without looking at the ids. */
+bool stream_id_block_read(struct call *call, int *at, struct stream_id_block *ids, int64_t count_max,
+                          const char *bad_count, const char *too_few);
+
 struct stream_requirement {
     bool is_met;
     const char *error; /* NULL ends a table */

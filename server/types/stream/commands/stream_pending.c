@@ -7,6 +7,7 @@
  * No older command can leave an entry without a consumer, so XNACK is journaled as it is. */
 #include "commands/command_ids.h"
 #include "server/commands/support/copied.h"
+#include "server/commands/support/keywords.h"
 #include "server/types/stream/commands/stream_common.h"
 #include "server/types/stream/commands/stream_options.h"
 #include <limits.h>
@@ -23,25 +24,20 @@ struct pending_request {
     int64_t idle_min_ms; /* 0: any */
     struct stream_id start, end;
     int64_t count;
-    bool of_consumer;
-    struct slice consumer;
+    const struct slice *consumer; /* NULL: all */
 };
 
+/* The layout is `[IDLE ms] start end count [consumer]`. Without IDLE, two more words are ignored. */
 static bool parse_pending(struct call *call, struct pending_request *r) {
-    *r = (struct pending_request){.details = call->argc > 3};
-    int first = 3;
-    if (!r->details) return true;
-    bool fits = call->argc >= 6 && call->argc <= 9;
-    if (fits && slice_is(call->argv[3], "idle")) {
-        if (!call_int64(call, 4, &r->idle_min_ms)) return false;
-        first = 5;
-        fits = call->argc >= 8;
-    }
-    if (!fits) return call_fail(call, ERR_SYNTAX);
-    r->of_consumer = call->argc > first + 3; /* what stands behind it is ignored, as by Redis */
-    if (r->of_consumer) r->consumer = call->argv[first + 3];
-    return call_int64(call, first + 2, &r->count) && stream_start_arg(call, first, &r->start) &&
-           stream_end_arg(call, first + 1, &r->end);
+    static const struct keyword idle = {"idle", true, 1, ERR_NOT_INT, INT64_MIN, INT64_MAX};
+    int at = 3, words = call->argc - at;
+    *r = (struct pending_request){.details = words > 0};
+    if (words > 6) return call_fail(call, ERR_SYNTAX);
+    if (words >= 3 && !keywords_read(call, &at, &idle, 1, &r->idle_min_ms)) return false;
+    if (call->argc - at < 3) return !r->details || call_fail(call, ERR_SYNTAX);
+    if (call->argc - at > 3) r->consumer = &call->argv[at + 3];
+    return call_int64(call, at + 2, &r->count) && stream_start_arg(call, at, &r->start) &&
+           stream_end_arg(call, at + 1, &r->end);
 }
 
 static void answer_summary(struct resp_writer *w, const struct stream_group *g) {
@@ -73,8 +69,8 @@ static void answer_summary(struct resp_writer *w, const struct stream_group *g) 
 
 static void answer_details(struct call *call, const struct stream_group *g, const struct pending_request *r) {
     const struct id_tree *ids = &g->pending;
-    if (r->of_consumer) {
-        const struct stream_consumer *c = stream_consumer_find(g, r->consumer);
+    if (r->consumer) {
+        const struct stream_consumer *c = stream_consumer_find(g, *r->consumer);
         if (c == NULL) {
             resp_array(call->reply, 0);
             return;
@@ -86,7 +82,7 @@ static void answer_details(struct call *call, const struct stream_group *g, cons
     struct id_cursor at;
     bool more = r->count > 0 && id_cursor_seek(&at, ids, r->start);
     for (; more && answered < r->count && !stream_id_less(r->end, at.id); more = id_cursor_next(&at)) {
-        const struct stream_nack *nack = r->of_consumer ? stream_nack_find(g, at.id) : at.value;
+        const struct stream_nack *nack = r->consumer ? stream_nack_find(g, at.id) : at.value;
         if (!is_idle(call, nack, r->idle_min_ms)) continue;
         resp_array(call->reply, 4);
         stream_answer_id(call->reply, at.id);
@@ -122,17 +118,28 @@ struct claim_request {
     bool consumer_made;
     int64_t idle_min_ms;
     int64_t delivered_ms; /* what the claimed get */
-    int64_t deliveries;   /* that too; -1: one more than they had */
-    bool force, just_id;
-    struct stream_id last_id; /* XCLAIM: where the group moves to, if that is ahead */
-    uint64_t journaled;       /* records */
-    bool took_over;           /* so that a record names the consumer */
+    int64_t deliveries;   /* that too; -1: derived from their count */
+    bool force, just_id, is_silent;
+    struct stream_id_block ids; /* XNACK */
+    struct stream_id last_id;   /* XCLAIM: where the group moves to, if that is ahead */
+    uint64_t journaled;         /* records */
+    bool took_over;             /* so that a record names the consumer */
 };
 
 static bool parse_idle_min(struct call *call, struct claim_request *r, const char *error) {
     if (!call_int64_msg(call, 4, &r->idle_min_ms, error)) return false;
     if (r->idle_min_ms < 0) r->idle_min_ms = 0;
     return true;
+}
+
+/* All arguments from `at` on must be options. */
+static bool parse_options(struct call *call, const char *command, const struct stream_option *table,
+                          struct claim_request *r, int at) {
+    if (!stream_options_read(call, table, r, &at)) return false;
+    if (at == call->argc) return true;
+    struct slice word = call->argv[at];
+    resp_errorf(call->reply, "ERR Unrecognized %s option '%.*s'", command, slice_shown(word), word.ptr);
+    return false;
 }
 
 /* Opens the stream, which was read before, and finds the group; false: an error was replied. */
@@ -286,13 +293,7 @@ static void cmd_xclaim(struct call *call) {
     struct stream_id id;
     while (ids_end < call->argc && stream_id_parse(call->argv[ids_end], 0, &id))
         ids_end++;
-    int at = ids_end;
-    if (!stream_options_read(call, claim_options, &r, &at)) return;
-    if (at < call->argc) {
-        struct slice word = call->argv[at];
-        resp_errorf(call->reply, "ERR Unrecognized XCLAIM option '%.*s'", slice_shown(word), word.ptr);
-        return;
-    }
+    if (!parse_options(call, "XCLAIM", claim_options, &r, ids_end)) return;
 
     unit_journal_none(call);
     bool moved = stream_id_less(r.group->last_id, r.last_id);
@@ -327,20 +328,17 @@ struct autoclaim {
 };
 
 static bool parse_autoclaim(struct call *call, struct claim_request *r, struct autoclaim *a) {
+    enum { COUNT, JUST_ID, ROWS };
+    static const struct keyword options[ROWS] = {
+        {"count", true, 0, "ERR COUNT must be > 0", 1, INT64_MAX / 16}, {.word = "justid"}};
+    int64_t found[ROWS] = {[COUNT] = a->count};
+    int at = 6;
     if (!parse_idle_min(call, r, "ERR Invalid min-idle-time argument for XAUTOCLAIM") ||
-        !stream_start_arg(call, 5, &a->start))
+        !stream_start_arg(call, 5, &a->start) || !keywords_read(call, &at, options, ROWS, found))
         return false;
-    for (int i = 6; i < call->argc; i++) {
-        if (slice_is(call->argv[i], "justid")) {
-            r->just_id = true;
-        } else if (slice_is(call->argv[i], "count") && i + 1 < call->argc) {
-            int64_t max = INT64_MAX / (int64_t)sizeof(struct stream_id);
-            if (!call_int64_range(call, ++i, 1, max, &a->count, "ERR COUNT must be > 0")) return false;
-        } else {
-            return call_fail(call, ERR_SYNTAX);
-        }
-    }
-    return true;
+    a->count = found[COUNT];
+    r->just_id = found[JUST_ID];
+    return at == call->argc || call_fail(call, ERR_SYNTAX);
 }
 
 /* Goes through what is pending from a->start on; returns where to go on, 0-0 at the end. */
@@ -394,85 +392,61 @@ static void cmd_xautoclaim(struct call *call) {
 
 /* --- XNACK --- */
 
-struct release_request {
-    enum {
-        RELEASE_SILENT,
-        RELEASE_FAIL,
-        RELEASE_FATAL
-    } mode;                 /* the delivery count falls, stays, or is the most */
-    int first_id, id_count; /* arguments */
-    int64_t deliveries;     /* RETRYCOUNT; -1: as the mode says */
-    bool force;
-};
-
-/* The option at `*i`; moves on to its last argument. */
-static bool parse_release_option(struct call *call, struct release_request *r, int *i) {
-    struct slice word = call->argv[*i];
-    bool more = *i + 1 < call->argc;
-    const char *error = NULL;
-    if (slice_is(word, "force")) {
-        r->force = true;
-    } else if (more && slice_is(word, "retrycount")) {
-        if (!call_int64(call, ++*i, &r->deliveries)) return false;
-        if (r->deliveries < 0) error = "ERR Invalid RETRYCOUNT value, must be >= 0";
-    } else if (more && slice_is(word, "ids")) {
-        int64_t count;
-        if (!call_int64_range(call, ++*i, 1, INT_MAX, &count, "ERR numids must be a positive integer"))
-            return false;
-        r->first_id = *i + 1;
-        r->id_count = (int)count;
-        if (count > call->argc - r->first_id)
-            error = "ERR number of IDs doesn't match numids";
-        else
-            *i += r->id_count;
-    } else {
-        resp_errorf(call->reply, "ERR Unrecognized XNACK option '%.*s'", slice_shown(word), word.ptr);
-        return false;
-    }
-    if (error) resp_error(call->reply, error);
-    return error == NULL;
+static bool parse_release_ids(struct call *call, void *request, int *at) {
+    return stream_id_block_read(call, at, &((struct claim_request *)request)->ids, INT_MAX,
+                                "ERR numids must be a positive integer",
+                                "ERR number of IDs doesn't match numids");
 }
 
-static bool parse_release(struct call *call, struct release_request *r) {
-    *r = (struct release_request){.mode = RELEASE_FAIL, .deliveries = -1};
-    if (slice_is(call->argv[3], "silent")) {
-        r->mode = RELEASE_SILENT;
-    } else if (slice_is(call->argv[3], "fatal")) {
-        r->mode = RELEASE_FATAL;
-    } else if (!slice_is(call->argv[3], "fail")) {
-        return call_fail(call, "ERR mode must be SILENT, FAIL, or FATAL");
-    }
-    for (int i = 4; i < call->argc; i++)
-        if (!parse_release_option(call, r, &i)) return false;
-    if (r->id_count) return stream_ids_valid(call, r->first_id, r->id_count);
-    return call_fail(call, "ERR syntax error, expected IDS keyword");
+static bool parse_release_deliveries(struct call *call, void *request, int *at) {
+    struct claim_request *r = request;
+    if (!call_int64(call, ++*at, &r->deliveries)) return false;
+    return r->deliveries >= 0 || call_fail(call, "ERR Invalid RETRYCOUNT value, must be >= 0");
 }
 
-static uint64_t deliveries_after_release(const struct release_request *r, uint64_t before) {
+/* A mode is a default for the delivery count: SILENT takes one back, FAIL keeps it, FATAL sets the most. */
+static bool parse_release(struct call *call, struct claim_request *r) {
+    enum { FAIL, SILENT, FATAL, MODES };
+    static const struct keyword modes[MODES] = {
+        {"fail", .groups = 1}, {"silent", .groups = 1}, {"fatal", .groups = 1}};
+    static const struct stream_option options[] = {{"ids", 1, parse_release_ids, false},
+                                                   {"force", 0, parse_force, false},
+                                                   {"retrycount", 1, parse_release_deliveries, false},
+                                                   {0}};
+    int64_t found[MODES] = {0};
+    int at = 3;
+    keywords_read(call, &at, modes, MODES, found);
+    if (at == 3) return call_fail(call, "ERR mode must be SILENT, FAIL, or FATAL");
+    r->is_silent = found[SILENT];
+    r->deliveries = found[FATAL] ? (int64_t)STREAM_DELIVERIES_FATAL : -1;
+    if (!parse_options(call, "XNACK", options, r, at)) return false;
+    return r->ids.count ? stream_ids_valid(call, r->ids.first, r->ids.count)
+                        : call_fail(call, "ERR syntax error, expected IDS keyword");
+}
+
+static uint64_t deliveries_after_release(const struct claim_request *r, uint64_t before) {
     if (r->deliveries >= 0) return (uint64_t)r->deliveries;
-    if (r->mode == RELEASE_FATAL) return STREAM_DELIVERIES_FATAL;
-    return r->mode == RELEASE_SILENT && before ? before - 1 : before;
+    return r->is_silent && before ? before - 1 : before;
 }
 
 static void cmd_xnack(struct call *call) {
-    struct claim_request target = {0};
-    struct release_request r;
-    if (!open_read_group(call, &target) || !parse_release(call, &r)) return;
+    struct claim_request r = {0};
+    if (!open_read_group(call, &r) || !parse_release(call, &r)) return;
 
     uint64_t released = 0;
-    for (int i = 0; i < r.id_count; i++) {
+    for (int i = 0; i < r.ids.count; i++) {
         struct stream_id id;
-        stream_id_parse(call->argv[r.first_id + i], 0, &id);
-        if (!stream_nack_find(target.group, id) && !(r.force && stream_has(target.stream, id))) continue;
-        struct stream_nack *nack = stream_nack_release(target.group, id);
+        stream_id_parse(call->argv[r.ids.first + i], 0, &id);
+        if (!stream_nack_find(r.group, id) && !(r.force && stream_has(r.stream, id))) continue;
+        struct stream_nack *nack = stream_nack_release(r.group, id);
         nack->deliveries = deliveries_after_release(&r, nack->deliveries);
         released++;
     }
     if (released) {
         key_changed_more(call, released - 1);
-        stream_group_changed(call, &target.ref, NULL);
-        key_stream_changed(&target.ref);
-        stream_wake_claimers(call, &target.ref, target.group);
+        stream_group_changed(call, &r.ref, NULL);
+        key_stream_changed(&r.ref);
+        stream_wake_claimers(call, &r.ref, r.group);
     }
 
     resp_int(call->reply, (int64_t)released);
