@@ -165,23 +165,27 @@ static int base_load(lua_State *L) {
 
 /* --- the collector --- */
 
-/* A script may not tune the collector, because other scripts run in the same state. */
+/* Scripts share the collector, so a script may run it but not configure it. Such requests get the reply that
+ * the default settings would give. */
 static int base_collectgarbage(lua_State *L) {
-    static const char *const words[] = {"stop", "restart",  "collect",    "count",
-                                        "step", "setpause", "setstepmul", NULL};
-    enum { STOP, RESTART, COLLECT, COUNT, STEP, SET_PAUSE, SET_STEPMUL };
-    int word = luaL_checkoption(L, 1, "collect", words);
-    int argument = (int)luaL_optinteger(L, 2, 0);
-    switch (word) {
-    case COUNT: lua_pushnumber(L, lua_gc(L, LUA_GCCOUNT, 0) + lua_gc(L, LUA_GCCOUNTB, 0) / 1024.0); return 1;
-    case STEP: lua_pushboolean(L, lua_gc(L, LUA_GCSTEP, argument)); return 1;
-    case COLLECT: lua_gc(L, LUA_GCCOLLECT, 0); break;
-    case SET_PAUSE:
-    case SET_STEPMUL: lua_pushinteger(L, 200); return 1;
-    default: break;
+    static const struct {
+        const char *verb;
+        int reply; /* -1: ask LuaJIT's function, the upvalue */
+    } requests[] = {{"collect", -1},     {"count", -1},  {"step", -1}, {"setpause", 200},
+                    {"setstepmul", 200}, {"restart", 0}, {"stop", 0}};
+    const char *verb = lua_isstring(L, 1) ? lua_tostring(L, 1) : requests[0].verb;
+    for (size_t i = 0; i < sizeof(requests) / sizeof(*requests); i++) {
+        if (strcmp(verb, requests[i].verb) != 0) continue;
+        int amount = luaL_optint(L, 2, 0);
+        lua_pushinteger(L, requests[i].reply);
+        if (requests[i].reply >= 0) return 1;
+        lua_pushvalue(L, lua_upvalueindex(1));
+        lua_pushstring(L, verb);
+        lua_pushinteger(L, amount);
+        lua_call(L, 2, 1);
+        return 1;
     }
-    lua_pushinteger(L, 0);
-    return 1;
+    return luaL_argerror(L, 1, lua_pushfstring(L, "invalid option '%s'", verb));
 }
 
 /* --- unpack --- */
@@ -217,9 +221,11 @@ void lib_base_open(lua_State *L) {
                                          {"rawset", base_rawset},
                                          {"loadstring", base_loadstring},
                                          {"load", base_load},
-                                         {"collectgarbage", base_collectgarbage},
                                          {NULL, NULL}};
     luaL_register(L, NULL, functions);
+    lua_getfield(L, LUA_GLOBALSINDEX, "collectgarbage");
+    lua_pushcclosure(L, base_collectgarbage, 1);
+    lua_setfield(L, -2, "collectgarbage");
     guard_old_unpack(L);
     lua_newtable(L); /* of strings */
     lua_getfield(L, -2, "string");

@@ -8,6 +8,7 @@
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define EXACT_DIGITS_MAX 15 /* every integer of this many digits is a double */
 
@@ -23,24 +24,16 @@ static int call_builtin(lua_State *L) {
 
 /* --- tonumber --- */
 
-/* Pushes `n` if the conversion of `text` read something and left only white space, or else nil. */
-static int push_converted(lua_State *L, double n, const char *text, const char *rest) {
-    bool read = rest != text;
-    while (isspace((unsigned char)*rest))
-        rest++;
-    if (read && *rest == 0)
-        lua_pushnumber(L, isnan(n) ? copysign(NAN, n) : n); /* LuaJIT keeps its type tags in NaN payloads */
-    else
-        lua_pushnil(L);
+/* The general case, in any base: the text without its trailing spaces must be one numeral of C. */
+static int convert_numeral(lua_State *L, const char *text, lua_Integer base) {
+    if (base < 2 || base > 36) return luaL_argerror(L, 2, "base out of range");
+    size_t len = strlen(text);
+    while (len && isspace((unsigned char)text[len - 1]))
+        len--;
+    char *stop;
+    lua_pushnumber(L, base == 10 ? strtod(text, &stop) : (double)strtoull(text, &stop, (int)base));
+    if (len == 0 || stop != text + len) lua_pushnil(L);
     return 1;
-}
-
-static int convert_with_base(lua_State *L, lua_Integer base) {
-    const char *text = luaL_checkstring(L, 1);
-    char *rest;
-    luaL_argcheck(L, base >= 2 && base <= 36, 2, "base out of range");
-    double n = (double)strtoull(text, &rest, (int)base);
-    return push_converted(L, n, text, rest);
 }
 
 static int convert_decimal(lua_State *L) {
@@ -60,16 +53,14 @@ static int convert_decimal(lua_State *L) {
         lua_pushnumber(L, n);
         return 1;
     }
-    char *rest;
-    n = strtod(text, &rest);
-    return push_converted(L, n, text, rest);
+    return convert_numeral(L, text, 10);
 }
 
 static int base_tonumber(lua_State *L) {
     int count = lua_gettop(L);
     if (unlikely(count > 1)) {
         lua_Integer base = luaL_optinteger(L, 2, 10);
-        if (base != 10) return convert_with_base(L, base);
+        if (base != 10) return convert_numeral(L, luaL_checkstring(L, 1), base);
         lua_settop(L, 1);
     }
     switch (lua_type(L, 1)) {

@@ -305,98 +305,110 @@ static const char *string_argument(lua_State *L, int arg, size_t *len) {
     return luaL_checklstring(L, arg, len);
 }
 
-/* %q: appends the string as a Lua literal. */
-static void add_quoted(struct text *out, const char *s, size_t len) {
-    text_char(out, '"');
-    for (size_t i = 0; i < len; i++) {
-        if (s[i] == '"' || s[i] == '\\' || s[i] == '\n') text_char(out, '\\');
-        if (s[i] == '\r')
-            text_add(out, "\\r", 2);
-        else if (s[i] == 0)
-            text_add(out, "\\000", 4);
-        else
-            text_char(out, s[i]);
-    }
-    text_char(out, '"');
-}
+#define FIELD_MAX 512 /* the largest double has 309 digits before the point, and up to 99 follow */
+
+/* The state of one call of format. */
+struct printer {
+    struct text out;
+    int arg;             /* the value to print */
+    char spec[SPEC_MAX]; /* its modifiers */
+};
 
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wformat-nonliteral"
-static void add_formatted(lua_State *L, struct text *out, char *spec, char letter, int arg) {
-    size_t len, end = strlen(spec);
-    char *buffer =
-        text_reserve(out, 512); /* width up to 99; %f has up to 309 digits before the point, 99 after */
-    switch (letter) {
-    case 'c':
-        snprintf(buffer, 512, strcat(spec, "c"), (unsigned char)whole_argument(L, arg));
-        out->len += strlen(buffer); /* as in Lua 5.1, a NUL ends the item */
-        break;
-    case 'd':
-    case 'i':
-        memcpy(spec + end, "lld", 4);
-        out->len += (size_t)snprintf(buffer, 512, spec, whole_argument(L, arg));
-        break;
-    case 'o':
-    case 'u':
-    case 'x':
-    case 'X':
-        memcpy(spec + end, (char[]){'l', 'l', letter, 0}, 4);
-        out->len += (size_t)snprintf(buffer, 512, spec, unsigned_argument(L, arg));
-        break;
-    case 'e':
-    case 'E':
-    case 'f':
-    case 'g':
-    case 'G':
-        memcpy(spec + end, (char[]){letter, 0}, 2);
-        out->len += (size_t)snprintf(buffer, 512, spec, luaL_checknumber(L, arg));
-        break;
-    case 'q': {
-        const char *s = string_argument(L, arg, &len);
-        add_quoted(out, s, len);
-        break;
-    }
-    case 's': {
-        const char *s = string_argument(L, arg, &len);
-        if (len >= 100 && strchr(spec, '.') == NULL) {
-            text_add(out, s, len);
-        } else if (end == 1) {
-            text_add(out, s, strlen(s)); /* as in Lua 5.1, a NUL ends a short string */
-        } else {
-            memcpy(spec + end, "s", 2);
-            out->len += (size_t)snprintf(buffer, 512, spec, s);
-        }
-        break;
-    }
-    default: luaL_error(L, "invalid option '%%%c' to 'format'", letter);
-    }
+/* Prints one C value with the modifiers and `conversion`. As on Redis, a NUL ends the field. */
+static void print_field(struct printer *p, const char *conversion, ...) {
+    memcpy(strchr(p->spec, 0), conversion, strlen(conversion) + 1);
+    char *field = text_reserve(&p->out, FIELD_MAX);
+    va_list value;
+    va_start(value, conversion);
+    vsnprintf(field, FIELD_MAX, p->spec, value);
+    va_end(value);
+    p->out.len += strlen(field);
 }
 #pragma GCC diagnostic pop
 
-static int string_format(lua_State *L) {
+static void print_signed(struct printer *p, const char *conversion) {
+    print_field(p, conversion, whole_argument(p->out.L, p->arg));
+}
+
+static void print_unsigned(struct printer *p, const char *conversion) {
+    print_field(p, conversion, unsigned_argument(p->out.L, p->arg));
+}
+
+static void print_real(struct printer *p, const char *conversion) {
+    print_field(p, conversion, luaL_checknumber(p->out.L, p->arg));
+}
+
+static void print_byte(struct printer *p, const char *conversion) {
+    print_field(p, conversion, (unsigned char)whole_argument(p->out.L, p->arg));
+}
+
+/* Only a string that is longer than any width keeps its NULs. */
+static void print_string(struct printer *p, const char *conversion) {
     size_t len;
-    const char *at = luaL_checklstring(L, 1, &len), *end = at + len;
-    int arg = 1;
-    struct text out;
-    int last = lua_gettop(L);
-    text_begin(&out, L);
-    while (at < end) {
-        const char *percent = memchr(at, '%', (size_t)(end - at));
-        text_add(&out, at, (size_t)((percent ? percent : end) - at));
-        if (percent == NULL) break;
-        at = percent + 1;
-        if (at < end && *at == '%') {
-            text_char(&out, *at++);
-            continue;
-        }
-        char spec[SPEC_MAX];
-        if (++arg > last) luaL_argerror(L, arg, "no value");
-        at = take_spec(L, at, spec);
-        add_formatted(L, &out, spec, *at, arg);
-        at++;
-        vm_tick(L);
+    const char *s = string_argument(p->out.L, p->arg, &len);
+    bool is_short = len <= 99, is_modified = is_short ? p->spec[1] != 0 : strchr(p->spec, '.') != NULL;
+    if (is_modified)
+        print_field(p, conversion, s);
+    else
+        text_add(&p->out, s, is_short ? strlen(s) : len);
+}
+
+/* Prints a Lua literal: runs of plain bytes, each followed by an escape or by the closing quote. */
+static void print_literal(struct printer *p, const char *quote) {
+    static const char special[] = "\r\n\\\""; /* with its NUL */
+    static const char *const escapes[sizeof(special)] = {"\\r", "\\\n", "\\\\", "\\\"", "\\000"};
+    size_t len;
+    const char *s = string_argument(p->out.L, p->arg, &len);
+    text_char(&p->out, *quote);
+    for (size_t at = 0, run; at <= len; at += run + 1, vm_tick(p->out.L)) {
+        run = strcspn(s + at, special);
+        const char *after = at + run == len ? quote : escapes[strchr(special, s[at + run]) - special];
+        text_add(&p->out, s + at, run);
+        text_add(&p->out, after, strlen(after));
     }
-    text_push(&out);
+}
+
+static const struct conversion {
+    void (*print)(struct printer *p, const char *text);
+    const char *text;
+} conversions[UCHAR_MAX + 1] = {
+    ['s'] = {print_string, "s"},     ['q'] = {print_literal, "\""},   ['c'] = {print_byte, "c"},
+    ['f'] = {print_real, "f"},       ['g'] = {print_real, "g"},       ['G'] = {print_real, "G"},
+    ['e'] = {print_real, "e"},       ['E'] = {print_real, "E"},       ['d'] = {print_signed, "lld"},
+    ['i'] = {print_signed, "lld"},   ['u'] = {print_unsigned, "llu"}, ['x'] = {print_unsigned, "llx"},
+    ['X'] = {print_unsigned, "llX"}, ['o'] = {print_unsigned, "llo"},
+};
+
+/* Copies the text before the next field. Returns the address after the field's %, or NULL at the end. */
+static const char *copy_to_field(struct text *out, const char *at, const char *end) {
+    for (const char *sign; (sign = memchr(at, '%', (size_t)(end - at))); at = sign + 2) {
+        bool is_doubled = sign[1] == '%';
+        vm_tick(out->L);
+        text_add(out, at, (size_t)(sign - at) + is_doubled);
+        if (!is_doubled) return sign + 1;
+    }
+    text_add(out, at, (size_t)(end - at));
+    return NULL;
+}
+
+/* Each value takes the next field. A field that is left over is an error. */
+static int string_format(lua_State *L) {
+    char initial[2 * FIELD_MAX];
+    struct printer p;
+    struct slice form = slice_argument(L, 1);
+    text_begin_in(&p.out, L, initial, sizeof(initial)); /* its slot follows the values */
+    const char *end = form.ptr + form.len, *field = copy_to_field(&p.out, form.ptr, end);
+    for (p.arg = 2; field && p.arg < p.out.slot; p.arg++) {
+        const char *letter = take_spec(L, field, p.spec);
+        const struct conversion *c = &conversions[(unsigned char)*letter];
+        if (c->print == NULL) return luaL_error(L, "invalid option '%%%c' to 'format'", *letter);
+        c->print(&p, c->text);
+        field = copy_to_field(&p.out, letter + 1, end);
+    }
+    luaL_argcheck(L, field == NULL, p.arg, "no value");
+    text_push(&p.out);
     return 1;
 }
 

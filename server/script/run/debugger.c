@@ -222,20 +222,25 @@ static void edit_breakpoint(struct debugger *d, struct slice word) {
     if (reply) output(d, "%s", reply);
 }
 
-/* The line of the script at which a frame is, or 0 if the frame runs other code. */
-static int script_line(lua_State *L, lua_Debug *frame) {
-    lua_getinfo(L, "Sl", frame);
-    return strstr(frame->short_src, "user_script") ? frame->currentline : 0;
+/* The first line that runs is the script's. Lua interns the names of chunks, so all functions of the script
+ * have their name at the same address. */
+static bool is_in_script(struct debugger *d, lua_State *L, lua_Debug *frame) {
+    lua_getinfo(L, "S", frame);
+    if (d->chunk == NULL) d->chunk = frame->source;
+    return frame->source == d->chunk;
 }
 
-static void trace(struct debugger *d) {
+/* Prints the script's innermost frame from `level` outward. Returns its caller's level; 0 if none was left.
+ */
+static int output_frame(struct debugger *d, const char *label, int level) {
     lua_Debug frame;
-    for (int depth = 0; lua_getstack(d->L, depth, &frame); depth++) {
-        int line = script_line(d->L, &frame);
-        if (line == 0 || !lua_getinfo(d->L, "n", &frame)) continue;
-        output(d, depth ? "From %s:" : "In %s:", frame.name ? frame.name : "top level");
-        output_line(d, line);
-    }
+    do {
+        if (!lua_getstack(d->L, level++, &frame)) return 0;
+    } while (!is_in_script(d, d->L, &frame));
+    lua_getinfo(d->L, "ln", &frame);
+    output(d, "%s %s:", label, frame.name ? frame.name : "top level");
+    output_line(d, frame.currentline);
+    return level;
 }
 
 /* --- Lua code and Redis commands from the client ---
@@ -453,7 +458,8 @@ static bool run_debugger_command(struct debugger *d, const struct slice *argv, i
         for (int i = 1; i < argc; i++)
             edit_breakpoint(d, argv[i]);
     } else if (is(word, "trace")) {
-        trace(d);
+        for (int caller = output_frame(d, "In", 0); caller;)
+            caller = output_frame(d, "From", caller);
     } else if (is(word, "eval") && argc > 1) {
         evaluate(d, argv, argc);
     } else if (is(word, "redis") && argc > 1) {
@@ -494,7 +500,7 @@ static void interact(struct debugger *d) {
 
 static void on_line(lua_State *L, lua_Debug *where) {
     struct debugger *d = runner_of(L)->watch->owner;
-    if (script_line(L, where) == 0) return;
+    if (!is_in_script(d, L, where)) return;
     d->L = L;
     d->line = where->currentline;
     bool breaks = is_breakpoint(d, d->line);
@@ -595,6 +601,7 @@ bool debugger_takes(struct debugger *d, const struct call *call) {
 
 void debugger_begin(struct debugger *d, struct vm *vm, struct slice source) {
     d->source = source;
+    d->chunk = NULL;
     d->stepping = true;
     d->reason = NULL;
     d->breakpoint_count = 0;

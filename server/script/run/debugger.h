@@ -19,6 +19,7 @@ struct debugger {
     struct session *session;
     lua_State *L; /* the state in which it is stopped */
     struct slice source;
+    const char *chunk; /* borrowed: the script's name in the VM; NULL before its first line */
     int line;
     bool stepping;      /* it stops at the next line */
     const char *reason; /* why it stops */
