@@ -314,12 +314,13 @@ bool stream_delete(struct stream *s, struct stream_id id) {
 
 /* Whether the whole node goes. Deleted entries behind the last one count too: that is how Redis decides, and
  * clients see by the reply to an approximate trim what was taken for a whole node. */
-static bool trims_node(const struct stream *s, const struct stream_trim *trim, const struct stream_node *n) {
-    if (trim->by == STREAM_TRIM_MAXLEN) return s->length - stream_node_live(n->lp) >= trim->max_len;
+static bool is_below_min_id(const struct id_cursor *at, const struct stream_trim *trim) {
+    struct stream_node n;
+    stream_node_open(&n, node_of(at->value), at->id);
     struct stream_entry e;
-    bool more = stream_node_last(n, &e);
+    bool more = stream_node_last(&n, &e);
     while (more && e.flags & STREAM_ENTRY_DELETED && stream_id_less(e.id, trim->min_id))
-        more = stream_node_prev(n, &e);
+        more = stream_node_prev(&n, &e);
     return !more || stream_id_less(e.id, trim->min_id);
 }
 
@@ -342,27 +343,42 @@ static uint64_t trim_within(struct stream *s, const struct stream_trim *trim, vo
     return trimmed;
 }
 
+/* The leading nodes that a trim removes whole. */
+struct cut {
+    uint64_t nodes, entries;
+    bool splits_next; /* the node after them may lose entries too */
+};
+
+static struct cut measure_cut(const struct stream *s, const struct stream_trim *trim) {
+    uint64_t surplus = trim->by == STREAM_TRIM_MINID ? UINT64_MAX : 0;
+    if (trim->by == STREAM_TRIM_MAXLEN && s->length > trim->max_len) surplus = s->length - trim->max_len;
+    uint64_t allowed = trim->limit ? trim->limit : UINT64_MAX;
+    struct cut cut = {0};
+    struct id_cursor at;
+    if (surplus == 0 || !id_cursor_seek(&at, &s->nodes, STREAM_ID_MIN)) return cut;
+    do {
+        uint64_t total = cut.entries + stream_node_live(node_of(at.value));
+        if (total > surplus || total > allowed ||
+            (trim->by == STREAM_TRIM_MINID && !is_below_min_id(&at, trim)))
+            return (struct cut){cut.nodes, cut.entries, !trim->whole_nodes && total <= allowed};
+        cut = (struct cut){cut.nodes + 1, total, false};
+    } while (cut.entries < surplus && id_cursor_next(&at));
+    return cut;
+}
+
 uint64_t stream_trim(struct stream *s, const struct stream_trim *trim) {
-    uint64_t trimmed = 0;
-    struct stream_id master;
-    void *value;
-    while (trim->by != STREAM_TRIM_NONE && (value = id_tree_first(&s->nodes, &master))) {
-        if (trim->by == STREAM_TRIM_MAXLEN && s->length <= trim->max_len) break;
-        uint64_t live = stream_node_live(node_of(value));
-        if (trim->limit && trimmed + live > trim->limit) break;
-        if (trim->by == STREAM_TRIM_MAXLEN && trim->whole_nodes && s->length - live < trim->max_len) break;
-        struct stream_node n;
-        stream_node_open(&n, node_of(value), master);
-        if (!trims_node(s, trim, &n)) {
-            if (!trim->whole_nodes) trimmed += trim_within(s, trim, value, master);
-            break;
-        }
-        drop_node(s, master, value);
-        s->length -= live;
-        trimmed += live;
+    struct cut cut = measure_cut(s, trim);
+    s->length -= cut.entries;
+    for (uint64_t i = 0; i < cut.nodes + cut.splits_next; i++) {
+        struct stream_id master;
+        void *head = id_tree_first(&s->nodes, &master);
+        if (i < cut.nodes)
+            drop_node(s, master, head);
+        else
+            cut.entries += trim_within(s, trim, head, master);
     }
-    if (trimmed) stream_find_first(s);
-    return trimmed;
+    if (cut.entries) stream_find_first(s);
+    return cut.entries;
 }
 
 /* --- ranges --- */

@@ -126,12 +126,6 @@ struct claim_request {
     bool took_over;             /* so that a record names the consumer */
 };
 
-static bool parse_idle_min(struct call *call, struct claim_request *r, const char *error) {
-    if (!call_int64_msg(call, 4, &r->idle_min_ms, error)) return false;
-    if (r->idle_min_ms < 0) r->idle_min_ms = 0;
-    return true;
-}
-
 /* All arguments from `at` on must be options. */
 static bool parse_options(struct call *call, const char *command, const struct stream_option *table,
                           struct claim_request *r, int at) {
@@ -174,19 +168,28 @@ static void forget(struct call *call, struct claim_request *r, struct stream_id 
     stream_group_changed(call, &r->ref, NULL);
 }
 
-/* Gives a pending id to the consumer. */
-static void take_over(struct call *call, struct claim_request *r, struct stream_id id,
-                      struct stream_nack *nack) {
-    stream_nack_assign(r->group, nack, id, r->consumer);
-    stream_nack_set_time(r->group, id, nack, r->delivered_ms);
-    if (r->deliveries >= 0)
-        nack->deliveries = (uint64_t)r->deliveries;
-    else if (!r->just_id)
-        stream_nack_count_delivery(nack);
-    r->consumer->active_ms = call->now_ms;
-    stream_journal_claim(call, r->ref.name, r->group, id, nack);
-    r->journaled++;
+enum claim_action { CLAIM_SKIP, CLAIM_FORGET, CLAIM_TAKE };
+
+/* What the request does to an id. `nack` is NULL if the id is not pending. Changes nothing. */
+static enum claim_action action_for(const struct call *call, const struct claim_request *r,
+                                    struct stream_id id, const struct stream_nack *nack) {
+    bool is_wanted = nack ? is_idle(call, nack, r->idle_min_ms) : r->force;
+    if (stream_has(r->stream, id)) return is_wanted ? CLAIM_TAKE : CLAIM_SKIP;
+    return nack ? CLAIM_FORGET : CLAIM_SKIP;
+}
+
+/* A claim is a fresh delivery that inherits the count of the former ones. */
+static void apply(struct call *call, struct claim_request *r, struct stream_id id, enum claim_action action) {
+    struct stream_nack *former = stream_nack_find(r->group, id);
+    if (action == CLAIM_FORGET) forget(call, r, id, former);
+    if (action != CLAIM_TAKE) return;
+    struct stream_nack inherited = {.deliveries = former ? former->deliveries : 1};
+    if (!r->just_id) stream_nack_count_delivery(&inherited);
+    struct stream_nack *fresh = stream_nack_deliver(r->group, id, r->consumer, r->delivered_ms);
+    fresh->deliveries = r->deliveries < 0 ? inherited.deliveries : (uint64_t)r->deliveries;
     r->took_over = true;
+    r->journaled++;
+    stream_journal_claim(call, r->ref.name, r->group, id, fresh);
     stream_group_changed(call, &r->ref, NULL);
 }
 
@@ -199,7 +202,9 @@ static void answer_claimed(struct call *call, const struct claim_request *r, str
 
 static void claim_end(struct call *call, const struct claim_request *r) {
     if (r->consumer_made && !r->took_over) stream_journal_consumer(call, r->ref.name, r->group, r->consumer);
-    if (r->took_over) stream_wake_claimers(call, &r->ref, r->group);
+    if (!r->took_over) return;
+    r->consumer->active_ms = call->now_ms;
+    stream_wake_claimers(call, &r->ref, r->group);
 }
 
 /* --- XCLAIM --- */
@@ -248,23 +253,6 @@ static const struct stream_option claim_options[] = {
     {0},
 };
 
-static bool claim_one(struct call *call, struct claim_request *r, struct stream_id id) {
-    struct stream_nack *nack = stream_nack_find(r->group, id);
-    if (!stream_has(r->stream, id)) {
-        if (nack) forget(call, r, id, nack);
-        return false;
-    }
-    if (nack == NULL) {
-        if (!r->force) return false;
-        nack = stream_nack_deliver(r->group, id, r->consumer, call->now_ms);
-    } else if (!is_idle(call, nack, r->idle_min_ms)) {
-        return false;
-    }
-    take_over(call, r, id, nack);
-    answer_claimed(call, r, id);
-    return true;
-}
-
 /* Whether `id` is the entry that the group would read next. */
 static bool is_next_entry(const struct claim_request *r, struct stream_id id) {
     struct stream_range range;
@@ -287,7 +275,8 @@ static void move_group(const struct call *call, struct claim_request *r) {
 
 static void cmd_xclaim(struct call *call) {
     struct claim_request r = {.delivered_ms = call->now_ms, .deliveries = -1};
-    if (!open_group(call, &r) || !parse_idle_min(call, &r, "ERR Invalid min-idle-time argument for XCLAIM"))
+    if (!open_group(call, &r) ||
+        !call_int64_msg(call, 4, &r.idle_min_ms, "ERR Invalid min-idle-time argument for XCLAIM"))
         return;
     int ids_end = 5;
     struct stream_id id;
@@ -303,7 +292,11 @@ static void cmd_xclaim(struct call *call) {
     size_t claimed = 0;
     for (int i = 5; i < ids_end; i++) {
         stream_id_parse(call->argv[i], 0, &id);
-        claimed += claim_one(call, &r, id);
+        enum claim_action action = action_for(call, &r, id, stream_nack_find(r.group, id));
+        apply(call, &r, id, action);
+        if (action != CLAIM_TAKE) continue;
+        answer_claimed(call, &r, id);
+        claimed++;
     }
     resp_deferred_fill(call->reply, header, RESP_ARRAY, claimed);
 
@@ -333,7 +326,7 @@ static bool parse_autoclaim(struct call *call, struct claim_request *r, struct a
         {"count", true, 0, "ERR COUNT must be > 0", 1, INT64_MAX / 16}, {.word = "justid"}};
     int64_t found[ROWS] = {[COUNT] = a->count};
     int at = 6;
-    if (!parse_idle_min(call, r, "ERR Invalid min-idle-time argument for XAUTOCLAIM") ||
+    if (!call_int64_msg(call, 4, &r->idle_min_ms, "ERR Invalid min-idle-time argument for XAUTOCLAIM") ||
         !stream_start_arg(call, 5, &a->start) || !keywords_read(call, &at, options, ROWS, found))
         return false;
     a->count = found[COUNT];
@@ -341,30 +334,30 @@ static bool parse_autoclaim(struct call *call, struct claim_request *r, struct a
     return at == call->argc || call_fail(call, ERR_SYNTAX);
 }
 
-/* Goes through what is pending from a->start on; returns where to go on, 0-0 at the end. */
-static struct stream_id autoclaim(struct call *call, struct claim_request *r, struct autoclaim *a) {
-    int64_t left = a->count, attempts;
-    if (__builtin_mul_overflow(a->count, AUTOCLAIM_ATTEMPTS, &attempts)) attempts = INT64_MAX;
+/* Fills the two lists, and changes nothing else. Returns the first id that it did not examine, or 0-0. */
+static struct stream_id plan_autoclaim(const struct call *call, const struct claim_request *r,
+                                       struct autoclaim *a) {
     struct id_cursor at;
-    bool more = id_cursor_seek(&at, &r->group->pending, a->start);
-    while (more && left > 0 && attempts-- > 0) {
-        struct stream_id id = at.id;
-        struct stream_nack *nack = at.value;
-        if (!stream_has(r->stream, id)) {
-            forget(call, r, id, nack);
-            stream_id_list_add(&a->gone, id);
-            left--;
-            more = id_cursor_seek(&at, &r->group->pending, id); /* the tree has changed */
-            continue;
-        }
-        if (is_idle(call, nack, r->idle_min_ms)) {
-            take_over(call, r, id, nack);
-            stream_id_list_add(&a->claimed, id);
-            left--;
-        }
-        more = id_cursor_next(&at);
+    size_t examined = 0, wanted = (size_t)a->count;
+    for (bool more = id_cursor_seek(&at, &r->group->pending, a->start); more; more = id_cursor_next(&at)) {
+        if (a->claimed.count + a->gone.count == wanted || examined++ == wanted * AUTOCLAIM_ATTEMPTS)
+            return at.id;
+        enum claim_action action = action_for(call, r, at.id, at.value);
+        if (action != CLAIM_SKIP) stream_id_list_add(action == CLAIM_TAKE ? &a->claimed : &a->gone, at.id);
     }
-    return more ? at.id : STREAM_ID_MIN;
+    return STREAM_ID_MIN;
+}
+
+/* Merges the lists, so that the journal has the ids in ascending order. */
+static void apply_plan(struct call *call, struct claim_request *r, const struct autoclaim *a) {
+    size_t taken = 0;
+    for (size_t i = 0; i < a->gone.count; i++) {
+        while (taken < a->claimed.count && stream_id_less(a->claimed.ids[taken], a->gone.ids[i]))
+            apply(call, r, a->claimed.ids[taken++], CLAIM_TAKE);
+        apply(call, r, a->gone.ids[i], CLAIM_FORGET);
+    }
+    while (taken < a->claimed.count)
+        apply(call, r, a->claimed.ids[taken++], CLAIM_TAKE);
 }
 
 static void cmd_xautoclaim(struct call *call) {
@@ -375,7 +368,8 @@ static void cmd_xautoclaim(struct call *call) {
 
     unit_journal_none(call);
     r.consumer = stream_consumer_take(call, &r.ref, r.group, call->argv[3], &r.consumer_made);
-    struct stream_id next = autoclaim(call, &r, &a);
+    struct stream_id next = plan_autoclaim(call, &r, &a);
+    apply_plan(call, &r, &a);
     claim_end(call, &r);
 
     resp_array(call->reply, 3);
