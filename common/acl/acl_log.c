@@ -15,6 +15,7 @@ struct entry {
     enum acl_denial_context context;
     char *object, *user, *client; /* owned; `object` is binary-safe */
     size_t object_len;
+    struct buf signature; /* owned */
 };
 
 void acl_log_init(struct acl_log *log) {
@@ -25,6 +26,7 @@ void acl_log_init(struct acl_log *log) {
 static void remove_entry(struct acl_log *log, struct entry *e) {
     list_remove(&e->link);
     log->count--;
+    buf_deinit(&e->signature);
     mem_free(e->object);
     mem_free(e->user);
     mem_free(e->client);
@@ -36,17 +38,23 @@ void acl_log_clear(struct acl_log *log) {
         remove_entry(log, LIST_OWNER(log->entries.next, struct entry, link));
 }
 
-static bool is_same(const struct entry *e, const struct acl_denial *denial, int64_t now_ms) {
-    return e->reason == denial->reason && e->context == denial->context &&
-           llabs(now_ms - e->updated_ms) <= SAME_WITHIN_MS && slice_eq(slice_of(e->user), denial->user) &&
-           slice_eq((struct slice){e->object, e->object_len}, denial->object);
+/* Encodes all that a repeat has in common with the first denial. The caller frees the result. */
+static struct buf signature_of(const struct acl_denial *denial) {
+    size_t header[] = {denial->user.len, denial->context, denial->reason};
+    struct buf signature = {0};
+    buf_append(&signature, header, sizeof(header));
+    buf_append_slice(&signature, denial->user);
+    buf_append_slice(&signature, denial->object);
+    return signature;
 }
 
-static struct entry *find_same(const struct acl_log *log, const struct acl_denial *denial, int64_t now_ms) {
-    int left = LOOK_BACK;
+static struct entry *find_recent(const struct acl_log *log, const struct buf *signature, int64_t at_ms) {
+    size_t rank = 0;
     LIST_EACH(struct entry, e, &log->entries, link) {
-        if (left-- == 0) break;
-        if (is_same(e, denial, now_ms)) return e;
+        if (++rank > LOOK_BACK) break;
+        if (slice_eq(buf_slice(&e->signature), buf_slice(signature)) &&
+            llabs(at_ms - e->updated_ms) <= SAME_WITHIN_MS)
+            return e;
     }
     return NULL;
 }
@@ -56,6 +64,7 @@ static struct entry *create(struct acl_log *log, const struct acl_denial *denial
     e->id = log->next_id;
     log->next_id += log->id_step;
     e->created_ms = now_ms;
+    e->signature = signature_of(denial);
     e->reason = denial->reason;
     e->context = denial->context;
     e->object = mem_strndup(denial->object.ptr, denial->object.len);
@@ -66,7 +75,9 @@ static struct entry *create(struct acl_log *log, const struct acl_denial *denial
 }
 
 void acl_log_add(struct acl_log *log, const struct acl_denial *denial, int64_t now_ms, int64_t max) {
-    struct entry *e = find_same(log, denial, now_ms);
+    struct buf signature = signature_of(denial);
+    struct entry *e = find_recent(log, &signature, now_ms);
+    buf_deinit(&signature);
     if (e)
         list_remove(&e->link);
     else
@@ -106,6 +117,8 @@ static void merge_entry(struct acl_log *log, struct entry *e, const struct entry
 static void insert_copy(struct acl_log *log, const struct entry *from) {
     struct entry *e = mem_alloc(sizeof(*e));
     *e = *from;
+    e->signature = (struct buf){0};
+    buf_append_slice(&e->signature, buf_slice(&from->signature));
     e->object = mem_strndup(from->object, from->object_len);
     e->user = mem_strndup(from->user, strlen(from->user));
     e->client = mem_strndup(from->client, strlen(from->client));
@@ -115,12 +128,7 @@ static void insert_copy(struct acl_log *log, const struct entry *from) {
 
 void acl_log_merge(struct acl_log *log, const struct acl_log *from) {
     LIST_EACH(const struct entry, other, &from->entries, link) {
-        struct acl_denial as = {other->reason,
-                                other->context,
-                                {other->object, other->object_len},
-                                slice_of(other->user),
-                                slice_of(other->client)};
-        struct entry *same = find_same(log, &as, other->updated_ms);
+        struct entry *same = find_recent(log, &other->signature, other->updated_ms);
         if (same)
             merge_entry(log, same, other);
         else

@@ -74,36 +74,43 @@ static const char *grant(struct texts *list, struct slice pattern, unsigned righ
     return NULL;
 }
 
-const char *selector_rule(struct selector *s, struct slice rule) {
-    struct slice keys = rule;
-    unsigned rights = take_key_prefix(&keys);
-    bool all_keys = slice_is(rule, "allkeys") || (rights == (KEY_READ | KEY_WRITE) && slice_is(keys, "*"));
-    bool all_channels = slice_is(rule, "allchannels") || slice_is(rule, "&*");
-    if (all_keys || slice_is(rule, "resetkeys")) {
-        s->all_keys = all_keys;
-        texts_clear(&s->keys);
-    } else if (all_channels || slice_is(rule, "resetchannels")) {
-        s->all_channels = all_channels;
-        texts_clear(&s->channels);
-    } else if (slice_is(rule, "allcommands")) {
-        return allowed_rule(&s->commands, SLICE("+@all"));
-    } else if (slice_is(rule, "nocommands")) {
-        return allowed_rule(&s->commands, SLICE("-@all"));
-    } else if (databases_is_rule(rule)) {
-        return databases_rule(&s->databases, rule);
-    } else if (rule.len == 0) {
-        return ACL_SYNTAX;
-    } else if (rule.ptr[0] == '~' || rule.ptr[0] == '%') {
-        return s->all_keys ? ALL_KEYS : rights ? grant(&s->keys, keys, rights) : ACL_SYNTAX;
-    } else if (rule.ptr[0] == '&') {
-        return s->all_channels ? ALL_CHANNELS
-                               : grant(&s->channels, (struct slice){rule.ptr + 1, rule.len - 1}, 0);
-    } else if (rule.ptr[0] == '+' || rule.ptr[0] == '-') {
-        return allowed_rule(&s->commands, rule);
-    } else {
-        return ACL_SYNTAX;
+/* Keys and channels follow the same rules: a list of patterns, or a flag that stands for all. */
+static const char *pattern_rule(struct selector *s, struct slice rule, bool is_reset) {
+    bool is_channel = rule.ptr[0] == '&';
+    bool *all = is_channel ? &s->all_channels : &s->all_keys;
+    struct texts *list = is_channel ? &s->channels : &s->keys;
+    struct slice pattern = {rule.ptr + is_channel, rule.len - is_channel};
+    unsigned rights = is_channel ? 0 : take_key_prefix(&pattern);
+    if (!slice_is(pattern, "*") || rights == KEY_READ || rights == KEY_WRITE) {
+        if (*all) return is_channel ? ALL_CHANNELS : ALL_KEYS;
+        return is_channel || rights ? grant(list, pattern, rights) : ACL_SYNTAX;
     }
+    texts_clear(list);
+    *all = !is_reset;
     return NULL;
+}
+
+/* A word is first translated to a rule with a sign. A reset takes back all that its rule would grant. */
+const char *selector_rule(struct selector *s, struct slice rule) {
+    static const struct {
+        const char *word, *rule;
+        bool is_reset;
+    } words[] = {{"allchannels", "&*", false},   {"allcommands", "+@all", false}, {"allkeys", "~*", false},
+                 {"nocommands", "-@all", false}, {"resetchannels", "&*", true},   {"resetkeys", "~*", true}};
+    bool is_reset = false;
+    for (size_t i = 0; i < sizeof(words) / sizeof(*words); i++) {
+        if (!slice_is(rule, words[i].word)) continue;
+        rule = slice_of(words[i].rule);
+        is_reset = words[i].is_reset;
+    }
+    switch (rule.len ? rule.ptr[0] : 0) {
+    case '+':
+    case '-': return allowed_rule(&s->commands, rule);
+    case '%':
+    case '&':
+    case '~': return pattern_rule(s, rule, is_reset);
+    default: return databases_is_rule(rule) ? databases_rule(&s->databases, rule) : ACL_SYNTAX;
+    }
 }
 
 /* --- queries --- */
