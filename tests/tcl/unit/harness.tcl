@@ -29,7 +29,12 @@ start_server {tags {harness}} {
         assert_match "*between*" [said_by { assert_range 3 1 2 }]
         assert_match "*expected an error*" [string tolower [said_by { assert_error * { set _ fine } }]]
         assert_match "*to match*" [said_by { assert_error a* { error b } }]
+        wait_for_condition 2 1 { [incr patient] == 9 } else { fail "gave up before the deadline" }
+        set patience $testing::patience_ms
+        set testing::patience_ms 0
+        wait_for_condition 9 1 { [incr tried] == 9 } else { fail "gave up before the last try" }
         assert_match "*never*" [said_by { wait_for_condition 2 1 { 0 } else { fail "never" } }]
+        set testing::patience_ms $patience
         r set k v
         assert_match "*encoded*" [said_by { assert_encoding hashtable k }]
         assert_match "*type*" [said_by { assert_type hash k }]
