@@ -54,6 +54,8 @@ def sandbox(request):
     """Starts the test's processes, and stops them afterwards. Its folder is kept if the test fails."""
     option = request.config.option
     box = Sandbox(tempfile.mkdtemp(prefix="torc-test."), option.build, option.engine, option.server)
+    box.has_fixed_slots = bool(request.node.get_closest_marker("fixed_slots"))
+    box.has_save_points = not request.node.get_closest_marker("no_save_points")
     request.node.stash[SANDBOX] = box
     yield box
     box.close()

@@ -9,6 +9,8 @@ from lib import ROOT, javascript, wait_until
 from lib.scaling import start_cluster
 from lib.shards import assert_shards_were_crossed, start_shards
 
+pytestmark = pytest.mark.fixed_slots
+
 HERE = pathlib.Path(__file__).parent
 SCRIPTS = ROOT / "tests" / "interop" / "scripts"
 

@@ -6,6 +6,8 @@ import random
 import re
 import socket
 
+import pytest
+
 from lib import wait_until
 from lib.shards import assert_shards_were_crossed, start_shards
 from lib.wait import TIMEOUT_S
@@ -53,6 +55,7 @@ def for_each(client, command, keys):
     return pipeline.execute()
 
 
+@pytest.mark.fixed_slots
 def test_rare_tokens_expire(sandbox, shards):
     """Its script takes a page of SCAN, reads those keys, sets their deadlines, and stores the cursor for its next run."""
     def words(count):

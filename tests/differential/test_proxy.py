@@ -8,6 +8,7 @@ from lib.shards import assert_shards_were_crossed, start_shards
 
 
 @pytest.mark.parametrize("env", [None, ALL_COLD], ids=["warm", "cold"])
+@pytest.mark.fixed_slots
 def test_shards_reply_as_one_redis(sandbox, redis7, shards, env):
     """Commands, transactions and scripts over untagged keys get the same replies, and leave the same data."""
     options = "--proto-max-bulk-len", "1mb", "--redis-version", "7.2.6", "--rdb-version-check", "strict"

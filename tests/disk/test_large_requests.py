@@ -93,6 +93,7 @@ def test_large_requests_take_turns(sandbox, form, shards):
     assert total(servers, "used_memory_peak") < PEAK_MAX or shards > 1  # locked values wait for a slower shard
 
 
+@pytest.mark.fixed_slots
 def test_transaction_across_shards_gets_the_time_that_its_reads_take(sandbox):
     """Each shard takes longer than the time to get the locks, and both take longer than the proxy's timeout."""
     sandbox.engine = "epoll"

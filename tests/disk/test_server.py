@@ -513,6 +513,7 @@ def test_sort_on_a_replica_delays_no_other_client(sandbox):
     assert connection.read() == [TEXT, TEXT] and field(client, "disk_blocking_reads") == 0
 
 
+@pytest.mark.fixed_slots
 def test_commands_across_shards_read_no_needless_value(sandbox):
     deployment = start_shards(sandbox, 2, ("--maxdisk", "100mb", "--disk-spill-all", "yes"))
     client, keys = deployment.proxy.client(), ["k%d" % n for n in range(20)]

@@ -11,6 +11,8 @@ from lib.resp import read_or_error
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import block, count, key_on, multi, send_multi, wait_until_settled
 
+pytestmark = pytest.mark.fixed_slots
+
 DOUBT = "may have happened|^UNCONFIRMED"
 
 

@@ -8,7 +8,8 @@ from laws.subjects import choose
 from lib.cold import ALL_COLD, fetched_values
 from lib.shards import assert_shards_were_crossed
 
-pytestmark = pytest.mark.parametrize("share", [pytest.param(0.2, id="share"), pytest.param(1, id="whole", marks=pytest.mark.soak)])
+pytestmark = [pytest.mark.fixed_slots,
+              pytest.mark.parametrize("share", [pytest.param(0.2, id="share"), pytest.param(1, id="whole", marks=pytest.mark.soak)])]
 
 
 def test_a_cold_server_equals_a_warm_one(sandbox, rng, share):

@@ -7,6 +7,8 @@ from laws.ledger import Ledger
 from laws.subjects import choose
 from matrix.registry import is_debug
 
+pytestmark = pytest.mark.fixed_slots
+
 
 @pytest.mark.parametrize("share", [pytest.param(0.1, id="share"), pytest.param(1, id="whole", marks=pytest.mark.soak)])
 def test_cost_follows_the_work(sandbox, rng, share):

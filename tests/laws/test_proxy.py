@@ -8,6 +8,8 @@ from laws.subjects import choose
 from lib import Connection
 from lib.shards import assert_shards_were_crossed, start_shards
 
+pytestmark = pytest.mark.fixed_slots
+
 
 @pytest.mark.parametrize("share", [pytest.param(0.2, id="share"), pytest.param(1, id="whole", marks=pytest.mark.soak)])
 def test_the_proxy_is_one_server(sandbox, rng, share):

@@ -6,6 +6,8 @@ from laws.ledger import Ledger
 from laws.reads import ReadsLaw
 from laws.subjects import choose
 
+pytestmark = pytest.mark.fixed_slots
+
 
 @pytest.mark.parametrize("share", [pytest.param(0.3, id="share"), pytest.param(1, id="whole", marks=pytest.mark.soak)])
 def test_a_read_harms_nothing(sandbox, rng, share):

@@ -27,6 +27,7 @@ def add_and_set(client, tally, plain):
     return client.pipeline().execute_command("TALLY.ADD", tally, 0, 1).set(plain, 1).execute()
 
 
+@pytest.mark.fixed_slots
 def test_transactions(sandbox, old):
     """The shard with the last name coordinates."""
     deployment = start(sandbox, old, ["a-old", "b-mixed", "c", "d", "e-mixed", "f-old"])
@@ -64,6 +65,7 @@ def test_transactions(sandbox, old):
     assert all(servers[0].info("stats")["sync_full"] == len(servers) - 1 for servers in deployment.groups.values())
 
 
+@pytest.mark.fixed_slots
 def test_slot_moves(sandbox, old):
     deployment = start(sandbox, old, ["mixed", "new", "old", "source"])
     client, key = deployment.proxy.client(), key_on(deployment, "source")
@@ -81,6 +83,7 @@ def test_slot_moves(sandbox, old):
         assert deployment.primary(target).run("GET", plain) == "value"
 
 
+@pytest.mark.fixed_slots
 def test_writes_during_a_move_to_the_second_release(sandbox, old):
     deployment = start(sandbox, old, ["old", "source"])
     source, client = deployment.primary("source"), deployment.proxy.client()

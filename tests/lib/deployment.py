@@ -19,7 +19,7 @@ class Deployment:
     groups         name -> number of servers; the first server of each group is its first primary
     use_ctl        False: sentinels get `sentinel monitor` options. True: they start empty, and `torc-ctl create` sets them up
     tolerant       for a busy machine: a stall of a few seconds causes neither a failover nor a timeout in the proxy
-    automatic_moves slots that are used together move to one shard, as they do after `torc-ctl create`
+    automatic_moves turns them on, also without `torc-ctl create` or in a sandbox with fixed slots
     server_program such as redis-server
     tls            Certificates; no port speaks clear text
     machines       machine i runs the i-th server of each group, and the i-th sentinel
@@ -33,6 +33,8 @@ class Deployment:
         self.sandbox, self.use_ctl, self.tolerant, self.tls, self.env = sandbox, use_ctl, tolerant, tls, dict(env or {})
         self.server_password, self.sentinel_password = server_password, sentinel_password
         self.automatic_moves = automatic_moves
+        if sandbox.has_save_points:
+            sandbox.save_options = []  # also for the servers that join later
         self.ctl_program, self.ctl_machine = sandbox.program("torc-ctl"), None
         server_options, proxy_options = list(server_options), list(proxy_options)
         if server_password:
@@ -104,7 +106,7 @@ class Deployment:
             primary_first = sorted(servers, key=lambda server: server.info("replication")["role"] != "master")
             plan.append(name + "=" + ",".join(server.address for server in primary_first))
         self.order(*(["--server-password", self.server_password] if self.server_password else []), "create", *plan)
-        if not self.automatic_moves:
+        if self.sandbox.has_fixed_slots and not self.automatic_moves:
             with contextlib.suppress(redis.ResponseError):  # an older release has none
                 self.sentinel().execute_command("SENTINEL", "COLOCATE", "OFF")
 

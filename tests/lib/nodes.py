@@ -126,10 +126,14 @@ class Node(Process):
 
 
 class Server(Node):
-    """torc-server or redis-server. It saves no snapshots by itself, and starts a full sync without delay."""
+    """torc-server or redis-server. It starts a full sync without delay."""
+
+    def __init__(self, sandbox, *arguments, **settings):
+        super().__init__(sandbox, *arguments, **settings)
+        self.save_options = sandbox.save_options
 
     def leading_arguments(self):
-        return ["--dir", self.folder, "--save", "", "--repl-diskless-sync-delay", 0, "--enable-debug-command", "local",
+        return ["--dir", self.folder, *self.save_options, "--repl-diskless-sync-delay", 0, "--enable-debug-command", "local",
                 "--protected-mode", "no" if self.machine else "yes", *(["--tls-replication", "yes"] if self.tls else []),
                 *module_options(self.program)]
 

@@ -24,6 +24,9 @@ class Sandbox:
     def __init__(self, folder, build, engine="auto", server=None):
         self.folder, self.build, self.engine = pathlib.Path(folder), pathlib.Path(build).resolve(), engine
         self.server_program = os.path.abspath(shutil.which(server) or server) if server else self.program("torc-server")
+        # For each Deployment. These values keep a benchmark steady; the fixture sets the users' defaults.
+        self.has_fixed_slots, self.has_save_points = True, False
+        self.save_options = ["--save", ""]  # of the next servers
         self.processes = []
         self.cleanups = contextlib.ExitStack()
 

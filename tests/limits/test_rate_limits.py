@@ -15,6 +15,7 @@ YEAR_MS = 365 * 86400 * 1000
 
 
 @pytest.mark.quick
+@pytest.mark.fixed_slots
 def test_users_share_their_tenants_limit_across_shards(sandbox):
     deployment = start_shards(sandbox, 2)
     for algorithm in ALGORITHMS:

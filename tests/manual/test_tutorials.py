@@ -70,6 +70,7 @@ def test_against_one_server(sandbox):
 
 @pytest.mark.usefixtures("npm_packages")
 @pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.fixed_slots
 def test_through_the_proxy(sandbox, language):
     deployment = start_shards(sandbox, 3)
     for page in PAGES:

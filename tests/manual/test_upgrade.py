@@ -125,6 +125,7 @@ def test_any_order_with_crashes_of_primaries(sandbox, old, rng):
 
 
 @pytest.mark.parametrize("old_group", ["one", "two"])
+@pytest.mark.fixed_slots
 def test_transactions_and_slot_moves_between_releases(sandbox, released, old_group):
     """One shard's primary runs the last release, and so does the other shard's replica."""
     deployment = Deployment(sandbox, {"one": 2, "two": 2}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE)

@@ -1,6 +1,10 @@
 """The cases of the paths between shards."""
+import pytest
+
 from matrix import plan
 from matrix.paths import shards
+
+pytestmark = pytest.mark.fixed_slots
 
 
 @plan.parametrize(shards)

@@ -13,6 +13,8 @@ from lib.resp import read_or_error
 from lib.scaling import CLUSTER_MODE, group_of, start_cluster
 from lib.transactions import key_on, multi
 
+pytestmark = pytest.mark.fixed_slots
+
 PATIENT = ("--max-wait", 60)  # for a busy machine
 JOBS = {b"job:%d" % i: b"%d" % i for i in range(300)}
 

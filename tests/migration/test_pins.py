@@ -422,6 +422,7 @@ def test_bullmq_runs_with_one_pin(sandbox):
     assert " 0 failed" in script.log()
 
 
+@pytest.mark.fixed_slots
 def test_scripts_in_and_around_pinned_databases(sandbox):
     deployment = start_shards(sandbox, 3)
     assert "has only the databases 0 to 15" in refusal(deployment, "pin", "--db", 16)

@@ -1,6 +1,8 @@
 """Requests through the proxy whose keys are in several slots of one shard, while some or all of those slots move."""
 import itertools
 
+import pytest
+
 from lib import wait_until
 from lib.datasets import contents
 from lib.late_moves import BANDWIDTH, LATE, add_ballast, late, wait_until_blocked
@@ -27,6 +29,7 @@ def round_of_writes(rng, n):
             ("EVAL", "redis.call('copy', KEYS[1], KEYS[2]) return redis.call('incr', KEYS[2])", 2, a + "m%d" % n, c + "e%d" % n)]
 
 
+@pytest.mark.fixed_slots
 def test_the_copy_gets_the_effects_of_commands_on_moving_and_staying_slots(shards, sandbox, rng):
     deployment = shards()
     source, target, model = deployment.primary("one"), deployment.primary("two"), sandbox.server()

@@ -18,6 +18,8 @@ from lib.scaling import CLUSTER_MODE
 from lib.transactions import count, key_on, send_multi, wait_until_settled
 from lib.wait import succeeds
 
+pytestmark = pytest.mark.fixed_slots
+
 DASHBOARD = ROOT / "utils/prometheus/torc-dashboard.json"
 # What redis_exporter's Grafana dashboard and its monitoring mixin ask of a server.
 EXPORTER_SERIES = """redis_up redis_uptime_in_seconds redis_connected_clients redis_blocked_clients redis_commands_total

@@ -53,6 +53,7 @@ def test_a_reply_in_shared_memory_does_not_overtake_the_end_of_its_client(sandbo
         assert replies(c, [("SORT", "jobs", "BY", "nosort"), ("DEL", "jobs", "result")]) == [[b"a", b"b", b"c"], 1]
 
 
+@pytest.mark.fixed_slots
 def test_nor_does_the_reply_of_a_pop_across_shards(sandbox):
     deployment = start_shards(sandbox, 2, ("--maxclients", 100), ("--threads", 1, "--shared-memory", "yes", "--request-timeout", 60000))
     proxy, pop = deployment.proxy, ("BLPOP", "jobs", "a", "b", "c", 0)

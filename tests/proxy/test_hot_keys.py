@@ -233,6 +233,7 @@ def reader(c, name):
         yield
 
 
+@pytest.mark.fixed_slots
 def test_clients_notice_nothing_across_shards_and_while_slots_move(sandbox):
     deployment = start_shards(sandbox, 2, server_options=("--notify-keyspace-events", "Ks"), proxy_options=EAGER)
     proxy, name = deployment.proxy, key("own")

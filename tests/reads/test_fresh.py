@@ -209,6 +209,7 @@ def test_the_primary_serves_under_a_fifth_of_the_reads(sandbox, scope, capsys):
     assert share < 0.2
 
 
+@pytest.mark.fixed_slots
 def test_no_client_reads_backwards_through_lag_failovers_and_moves(sandbox):
     deployment = start_cluster(sandbox, ("one", "two"), members=3, proxy_options=(*FRESH, "--threads", "2"))
     for group in deployment.groups:

@@ -97,6 +97,7 @@ def test_new_syntax_does_not_reach_a_replica_of_the_last_release(sandbox, releas
     assert run("WAIT", 1, 0) == 1 and connect(replica).run("JSON.GET", "d") == run("JSON.GET", "d")
 
 
+@pytest.mark.fixed_slots
 def test_documents_across_shards(sandbox):
     deployment = start_shards(sandbox, 3)
     client, keys = connect(deployment.proxy), [f"d{i}" for i in range(12)]

@@ -5,6 +5,8 @@ import os
 import pathlib
 import re
 
+import pytest
+
 from lib import Deployment, wait_until
 from lib.datasets import fetch_rdb, run_tool
 from lib.regional import figure
@@ -56,6 +58,7 @@ def multi(*commands):
     return [("MULTI",), *commands, ("EXEC",)]
 
 
+@pytest.mark.fixed_slots
 def test_no_path_takes_keys_out_of_their_site(sandbox):
     deployment, client = start(sandbox, GROUPS, "eu", ["a-europe", "b-asia"])
     wait_until(lambda: "NOTHOME" in client.run("SUNION", "eu:1", "asia:1"), "the homes are in force")
@@ -116,6 +119,7 @@ def test_only_a_proxy_of_the_home_gets_a_snapshot(sandbox):
         assert "NOTHOME" in fetch_rdb(proxy, path).stderr
 
 
+@pytest.mark.fixed_slots
 def test_mixed_transactions_end_under_contention_and_leave_no_name_at_a_standby(sandbox):
     deployment, client = start(sandbox, {"a-europe": "eu", "b-world": "eu us"}, "eu us", ["a-europe"])
     deployment.order("standby", "us")
@@ -132,6 +136,7 @@ def test_mixed_transactions_end_under_contention_and_leave_no_name_at_a_standby(
     assert [has_secret(server) for server in deployment.servers] == [True, False, False]
 
 
+@pytest.mark.fixed_slots
 def test_a_script_without_confined_keys_is_coordinated_where_it_can_wait_for_locks(sandbox):
     deployment, client = start(sandbox, {"a-europe": "eu", "b-world": "us"}, "eu", ["a-europe"])
     first, last = (key_on(deployment, group, "plain") for group in deployment.groups)

@@ -16,6 +16,8 @@ from lib.repair import wait_until_caught_up
 from lib.takeover import TwoSites, findings
 from lib.transactions import key_on, multi
 
+pytestmark = pytest.mark.fixed_slots
+
 CLIENTS = 3
 OLD_KEYS, OLD_KEY_BYTES = 9000, 1000
 

@@ -1,8 +1,12 @@
 """With a standby site, every new primary audits its transactions. It reports nothing while the data is consistent."""
+import pytest
+
 from lib import wait_until
 from lib.takeover import TwoSites
 from lib.transactions import count, key_on, multi
 from lib.wait import succeeds
+
+pytestmark = pytest.mark.fixed_slots
 
 OPTIONS = ["--appendonly", "yes", "--transaction-trace-bytes", "64kb", "--enable-debug-command", "yes"]
 

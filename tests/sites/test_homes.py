@@ -110,6 +110,7 @@ def test_pinned_keys_stay_at_home(sites):
     assert far.info("replication")["master_link_status"] == "down"
 
 
+@pytest.mark.fixed_slots
 def test_slots_that_are_used_with_a_pin_come_to_its_home(sites):
     deployment = sites.deployment({"world": "us", "europe": "eu"}, "eu us asia", tolerant=True, automatic_moves=True).start()
     deployment.order("home", "europe", "eu", "--only")

@@ -1,6 +1,8 @@
 """Slot moves and changes of pins with a standby site that is slow, or that has only a part of them at a takeover."""
 import os
 
+import pytest
+
 from lib import wait_until
 from lib.moves import slot_of
 from lib.scaling import assert_holds, fill, stored_keys
@@ -83,6 +85,7 @@ def test_a_forced_failover_to_a_copy_that_missed_a_move_reports_it(sites):
     wait_until(lambda: "0-499 have LOST THEIR KEYS" in pair.deployment.ctl("transactions").output, "the slots are named")
 
 
+@pytest.mark.fixed_slots
 def test_a_copy_that_missed_the_removal_of_a_shard_is_reported(sites):
     """The only trace of the half transaction has left with shard1."""
     pair = TwoSites(sites)

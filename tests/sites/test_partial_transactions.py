@@ -6,6 +6,8 @@ from lib import wait_until
 from lib.takeover import TwoSites, findings
 from lib.transactions import count, key_on, multi, send_multi, wait_until_settled
 
+pytestmark = pytest.mark.fixed_slots
+
 
 def increments(pair, prefix, *shards):
     return [("INCR", key_on(pair.deployment, "shard%d" % shard, prefix)) for shard in shards]

@@ -10,6 +10,8 @@ from lib.series import Workload, answer
 from lib.shards import start_shards
 from lib.transactions import count, key_on, multi, wait_until_settled
 
+pytestmark = pytest.mark.fixed_slots
+
 CALL_ALL = """local out, at = {}, 1
 while ARGV[at] do
   out[#out + 1] = redis.pcall(unpack(ARGV, at + 1, at + ARGV[at]))

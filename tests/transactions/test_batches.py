@@ -10,6 +10,8 @@ from lib.resp import encode, read_or_error
 from lib.scaling import start_cluster
 from lib.shards import COUNTER, start_shards, transactions_across
 
+pytestmark = pytest.mark.fixed_slots
+
 # A tag for each of three shards, well within its slots.
 TAGS = [next(tag for tag in map(str, range(999)) if low <= slot_of(tag) < low + 4000) for low in (500, 6000, 12000)]
 A, B, C = ("k:{%s}" % tag for tag in TAGS)

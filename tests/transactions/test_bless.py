@@ -1,9 +1,13 @@
 """Blessings through a proxy. tests/matrix takes them along all other paths."""
 import itertools
 
+import pytest
+
 from lib import Deployment, wait_until
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import key_on
+
+pytestmark = pytest.mark.fixed_slots
 
 # Each command gives TO a new value. True: the blessing comes from FROM. False: TO keeps its own.
 COMMANDS = {"RENAME FROM TO": True, "COPY FROM TO REPLACE": True, "SUNIONSTORE TO FROM": False, "SORT FROM BY nosort STORE TO": False,

@@ -8,6 +8,8 @@ from lib.random_scripts import COMMANDS, GROUPS, RUN_ALL, UNREPEATABLE, fill, he
 from lib.scaling import CLUSTER_MODE, new_shard
 from lib.transactions import count, key_on, multi, wait_until_settled
 
+pytestmark = pytest.mark.fixed_slots
+
 READS = """
 list LRANGE K 0 N; LLEN K; LPOS K M; SORT K ALPHA LIMIT 0 3
 zset ZRANGE K 0 N WITHSCORES; ZSCORE K M; ZINTERCARD 2 K L

@@ -15,6 +15,8 @@ from lib.scaling import CLUSTER_MODE
 from lib.shards import start_shards, transactions_across
 from lib.transactions import block
 
+pytestmark = pytest.mark.fixed_slots
+
 # A tag for each of three shards, well within its slots.
 TAGS = [next(tag for tag in map(str, range(999)) if low <= slot_of(tag) < low + 4000) for low in (500, 6000, 12000)]
 

@@ -10,6 +10,8 @@ from lib.resp import read_or_error
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import key_on, multi, wait_until_settled
 
+pytestmark = pytest.mark.fixed_slots
+
 GROUPS = ("a", "b", "c")  # c coordinates
 DEADLINE_MS = 4102444800000
 MOVE_ONE = "local v = redis.call('rpop', KEYS[1]) redis.call('zadd', KEYS[2], 7, v) return {v, redis.call('incr', KEYS[3])}"

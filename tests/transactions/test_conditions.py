@@ -2,10 +2,14 @@
 import concurrent.futures
 import itertools
 
+import pytest
+
 from lib import Deployment
 from lib.resp import read_or_error
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import key_on, wait_until_settled
+
+pytestmark = pytest.mark.fixed_slots
 
 LONG = "x" * 20_000  # it stays on its shard
 # The command that makes the key K, the conditions, and whether they hold or the error.

@@ -1,9 +1,13 @@
 """The errors that a client gets through the proxy: a script's own, and those that name why a transaction was refused."""
+import pytest
+
 from lib import Deployment
 from lib.moves import slot_of
 from lib.resp import replies
 from lib.scaling import CLUSTER_MODE
 from lib.shards import start_shards
+
+pytestmark = pytest.mark.fixed_slots
 
 A, B, C = (next(key for key in ("k%d" % i for i in range(999)) if low <= slot_of(key) < low + 4000) for low in (500, 6000, 12000))
 NEAR_A = next(key for key in ("n%d" % i for i in range(999)) if slot_of(key) < 400)

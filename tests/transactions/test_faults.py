@@ -5,10 +5,14 @@ import random
 import threading
 import time
 
+import pytest
+
 from lib import ROUNDS, TIMEOUT_S, Deployment, ReplyError, wait_until
 from lib.moves import slot_of, start_move, wait_for_plan
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import key_on, multi, wait_until_settled
+
+pytestmark = pytest.mark.fixed_slots
 
 GROUPS = ("a", "b", "c")  # "c" always coordinates, "a" always participates, and "b" does both
 BALANCE = 1000

@@ -4,6 +4,8 @@ from lib import ReplyError, wait_until
 from lib.random_scripts import start
 from lib.resp import encode
 
+pytestmark = pytest.mark.fixed_slots
+
 LOOP = "while true do end"
 
 

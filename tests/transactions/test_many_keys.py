@@ -10,6 +10,8 @@ from lib.random_scripts import start, total
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import count, wait_until_settled
 
+pytestmark = pytest.mark.fixed_slots
+
 JOBS = 8000
 DRAIN = """local deleted = 0
 for _, id in ipairs(redis.call('lrange', KEYS[1], 0, -1)) do

@@ -11,6 +11,8 @@ from lib.resp import TextConnection, replies
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import count, key_on, multi, send_multi, wait_until_settled
 
+pytestmark = pytest.mark.fixed_slots
+
 GROUPS = ("a", "b", "c")
 ALL_EVENTS = ["--notify-keyspace-events", "KEAn"]
 RUN_ALL = "for _, words in ipairs(cjson.decode(ARGV[1])) do redis.pcall(unpack(words)) end"

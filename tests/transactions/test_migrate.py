@@ -4,6 +4,8 @@ import pytest
 from lib import wait_until
 from lib.resp import read_or_error
 
+pytestmark = pytest.mark.fixed_slots
+
 
 @pytest.mark.parametrize("keys, second_reply", [(["a"], b"NOKEY"), (["a", "b"], b"OK")])
 @pytest.mark.parametrize("gives_up", [False, True])

@@ -14,6 +14,8 @@ from lib.scaling import CLUSTER_MODE
 from lib.shards import start_shards, transactions_across
 from lib.transactions import count, key_on, send_multi, wait_until_settled
 
+pytestmark = pytest.mark.fixed_slots
+
 ONE_THREAD = ("--threads", 1)  # so that all clients share a connection
 X, Y = [tag for tag in map(str, range(999)) if 500 <= slot_of(tag) < 4000][:2]  # two slots of the first shard
 BOTH = "return {redis.call('incr', KEYS[1]), redis.call('incr', KEYS[2])}"

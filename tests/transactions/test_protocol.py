@@ -6,6 +6,8 @@ from lib import Certificates, Deployment, ReplyError, wait_until
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import count, key_on, multi, send_multi, wait_until_settled
 
+pytestmark = pytest.mark.fixed_slots
+
 GROUPS = ("a", "b", "c")
 
 

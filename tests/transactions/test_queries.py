@@ -9,6 +9,8 @@ from lib.shards import start_shards
 from lib.transactions import count, key_on, multi, wait_until_settled
 from matrix.client import Client
 
+pytestmark = pytest.mark.fixed_slots
+
 CREATE = "FT.CREATE i PREFIX 1 doc: SCHEMA text TEXT n NUMERIC tag TAG"
 FILL = ";".join(f"HSET doc:{i} text oak{',desk' * i} n {i} tag t{i % 4};TS.ADD s:{i} 1 {i} LABELS a b" for i in range(12))
 COUNT = "FT.SEARCH i * LIMIT 0 0"

@@ -15,6 +15,8 @@ from lib.moves import slot_of, start_move, wait_for_move, wait_for_plan
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import count, key_on, multi, send_multi, wait_until_settled
 
+pytestmark = pytest.mark.fixed_slots
+
 SOURCE, TARGET = "b", "a"  # on "one" and on "two"
 AOF = ("--appendonly", "yes")
 STUCK_REASON = "the source waits for a transaction across shards that makes no progress"

@@ -1,8 +1,12 @@
 """The core commands of Redis 8.10 across shards. No peer has them, so one Torc server is the reference."""
+import pytest
+
 from lib import wait_until
 from lib.random_scripts import GROUPS, start, total
 from lib.resp import read_or_error
 from lib.transactions import block, wait_until_settled
+
+pytestmark = pytest.mark.fixed_slots
 
 SCRIPTS = {
     # Values that are too large to be copied to a coordinator.

@@ -9,6 +9,8 @@ from lib.resp import replies
 from lib.scaling import new_shard, start_cluster
 from lib.transactions import key_on
 
+pytestmark = pytest.mark.fixed_slots
+
 NOSCRIPT = "NOSCRIPT No matching script. Please use EVAL."
 NUMBERS = itertools.count()
 

@@ -11,6 +11,8 @@ from lib.resp import encode, read_or_error, replies
 from lib.scaling import CLUSTER_MODE, group_of, stored_keys
 from lib.shards import start_shards
 
+pytestmark = pytest.mark.fixed_slots
+
 MEMBERS = {"a": range(1000, 1200), "b": range(1100, 1400)}
 FILL = {
     "set": lambda key, members: [("SADD", key, *members)],

@@ -6,6 +6,8 @@ from lib import Deployment, wait_until
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import key_on, multi
 
+pytestmark = pytest.mark.fixed_slots
+
 
 @pytest.mark.parametrize("cause", ["its last snapshot", "a pause"])
 def test_transactions_go_on(sandbox, cause):

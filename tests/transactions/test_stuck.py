@@ -7,6 +7,8 @@ from lib import Deployment, ReplyError, page_blocks, wait_until
 from lib.scaling import CLUSTER_MODE, events
 from lib.transactions import count, key_on, send_multi, wait_until_settled
 
+pytestmark = pytest.mark.fixed_slots
+
 GROUPS = ("shard1", "shard2", "shard3")
 LIST, RESOLVE, RESOLVE_LOST, FORGET = (shlex.split(block.commands)[3:] for block in page_blocks("stuck-transactions.md"))
 

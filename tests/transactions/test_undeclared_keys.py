@@ -8,6 +8,8 @@ from lib.random_scripts import COMMANDS, RUN_ALL, UNREPEATABLE, fill, heard, ran
 from lib.scaling import new_shard
 from lib.transactions import multi, wait_until_settled
 
+pytestmark = pytest.mark.fixed_slots
+
 ADD_JOB = "local id = redis.call('incr', KEYS[1]) redis.call('hset', 'job:' .. id, 'data', ARGV[1]) redis.call('lpush', KEYS[2], id) return id"
 TAKE_JOB = """local id = redis.call('rpop', KEYS[1]) if not id then return false end
 local data = redis.call('hget', 'job:' .. id, 'data') redis.call('del', 'job:' .. id) return data"""

@@ -6,6 +6,8 @@ from lib import Deployment, ReplyError, wait_until
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import key_on
 
+pytestmark = pytest.mark.fixed_slots
+
 # For each kind of value: the commands that create it, the one that adds element #, and those that change it.
 # K is its key and O another one, N a small number, M a member, I a stream's id, and T a time.
 KINDS = {

@@ -10,6 +10,8 @@ from lib.resp import ReplyError, replies
 from lib.shards import start_shards, transactions_across
 from lib.transactions import block, count, key_on
 
+pytestmark = pytest.mark.fixed_slots
+
 
 @pytest.fixture
 def deployment(sandbox):

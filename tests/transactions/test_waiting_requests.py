@@ -11,6 +11,8 @@ from lib.resp import encode, read_or_error, replies
 from lib.shards import start_shards
 from lib.transactions import count, send_multi, wait_until_settled
 
+pytestmark = pytest.mark.fixed_slots
+
 SERVER = Path(__file__).parents[2] / "server"
 MODULE = SERVER / "keyspace/request/wait.c"
 STOP_THE_SERVER = {"script", "shutdown"}

@@ -2,9 +2,13 @@
 import json
 import random
 
+import pytest
+
 from lib.resp import replies
 from lib.shards import start_shards
 from lib.transactions import key_on, multi
+
+pytestmark = pytest.mark.fixed_slots
 
 ITEMS = [random.Random(i).randbytes(5000).hex() for i in range(100)]
 TAKE = "local reply = redis.call(unpack(ARGV)) redis.call('DEL', unpack(KEYS)) return reply"
