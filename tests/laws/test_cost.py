@@ -10,12 +10,11 @@ from matrix.registry import is_debug
 pytestmark = pytest.mark.fixed_slots
 
 
-@pytest.mark.parametrize("share", [pytest.param(0.1, id="share"), pytest.param(1, id="whole", marks=pytest.mark.soak)])
-def test_cost_follows_the_work(sandbox, rng, share):
+def test_cost_follows_the_work(sandbox, rng):
     if not is_debug(sandbox.build):
         pytest.skip("the known violations are those of the debug build")
     ledger = Ledger.of("cost")
-    ledger.audit(CostLaw(sandbox, ledger).examine, choose("cost", rng, share))
+    ledger.audit(CostLaw(sandbox, ledger).examine, choose("cost", rng, 1))
 
 
 def test_a_planted_walk_and_a_planted_refusal_are_found(sandbox, monkeypatch):

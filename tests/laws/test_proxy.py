@@ -6,16 +6,16 @@ from laws.ledger import Ledger
 from laws.proxy import BARRIERS, ProxyLaw
 from laws.subjects import choose
 from lib import Connection
+from lib.nodes import TRANSPORT_OPTIONS
 from lib.shards import assert_shards_were_crossed, start_shards
 
 pytestmark = pytest.mark.fixed_slots
 
 
-@pytest.mark.parametrize("share", [pytest.param(0.2, id="share"), pytest.param(1, id="whole", marks=pytest.mark.soak)])
-def test_the_proxy_is_one_server(sandbox, rng, share):
+def test_the_proxy_is_one_server(sandbox, rng):
     ledger = Ledger.of("proxy")
     law = ProxyLaw(sandbox, ledger)
-    ledger.audit(law.examine, choose("proxy", rng, share))
+    ledger.audit(law.examine, choose("proxy", rng, 0.2 if TRANSPORT_OPTIONS else 1))  # the run over TCP is a second one
     assert_shards_were_crossed(law.deployment)
 
 

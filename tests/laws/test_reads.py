@@ -9,10 +9,9 @@ from laws.subjects import choose
 pytestmark = pytest.mark.fixed_slots
 
 
-@pytest.mark.parametrize("share", [pytest.param(0.3, id="share"), pytest.param(1, id="whole", marks=pytest.mark.soak)])
-def test_a_read_harms_nothing(sandbox, rng, share):
+def test_a_read_harms_nothing(sandbox, rng):
     ledger = Ledger.of("reads")
-    ledger.audit(ReadsLaw(sandbox, ledger).examine, choose("reads", rng, share))
+    ledger.audit(ReadsLaw(sandbox, ledger).examine, choose("reads", rng, 1))
 
 
 def test_a_planted_copy_that_stays_is_found(sandbox, monkeypatch):
