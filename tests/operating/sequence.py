@@ -16,6 +16,7 @@ from .world import SHAPES, World
 
 WEIGHTS = {"stop": 3, "edit": 7, "address": 2, "fault": 3, "site": 5, "command": 3, "transfer": 1}
 LENGTH = 4
+SETUPS = 12  # so many seeds in a row have each shape with each of the settings
 
 
 @dataclasses.dataclass
@@ -36,6 +37,9 @@ class Sequence:
     def is_cold(self):
         return self.seed // 6 % 2 == 1
 
+    def suits(self, name):
+        return self.shape in ACTIONS[name][2] and (self.is_cold or "maxdisk" not in name)
+
     def __str__(self):
         settings = ("safe settings" if self.is_safe else "defaults") + ", cold" * self.is_cold
         return "%s, %s: tests/operating/run %d --steps %s" % (self.shape, settings, self.seed, " ".join(self.steps))
@@ -45,11 +49,20 @@ def draw(seed, length=LENGTH):
     rng, sequence = random.Random(seed), Sequence(seed, [])
     while len(sequence.steps) < length:
         (family,) = rng.choices(list(WEIGHTS), WEIGHTS.values())
-        names = [name for name, row in ACTIONS.items() if row[1] == family and sequence.shape in row[2]
-                 and (sequence.is_cold or "maxdisk" not in name)]
+        names = [name for name, row in ACTIONS.items() if row[1] == family and sequence.suits(name)]
         if names:
             sequence.steps.append("%s/%d" % (rng.choice(names), rng.randrange(100)))
     return sequence
+
+
+def deal(seed):
+    """The seeds 0 to 11 share all actions between them, as do 12 to 23, and so on."""
+    first = seed - seed % SETUPS
+    rng, sequences = random.Random(first), [Sequence(first + i, []) for i in range(SETUPS)]
+    for name in rng.sample(list(ACTIONS), len(ACTIONS)):
+        shortest = min((sequence for sequence in sequences if sequence.suits(name)), key=lambda sequence: len(sequence.steps))
+        shortest.steps.append("%s/%d" % (name, rng.randrange(100)))
+    return sequences[seed - first]
 
 
 @dataclasses.dataclass
