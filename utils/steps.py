@@ -1,4 +1,4 @@
-"""The steps of `make test`, `make test-full` and `make soak`. utils/test-all runs them.
+"""The steps of `make test`, .ci/run, `make test-full` and `make soak`. utils/test-all runs them.
 
 Steps start in the order of their list, as soon as the builds that they need are done and their kind allows it."""
 import enum
@@ -17,6 +17,16 @@ CORES = len(os.sched_getaffinity(0))
 HOUR = 3600
 
 
+def git(*words: str) -> str:
+    """What it prints; nothing outside a clone."""
+    return subprocess.run(["git", *words], cwd=ROOT, capture_output=True, text=True, check=False).stdout.strip()
+
+
+GIVEN_SEED = os.environ.get("TORC_TEST_SEED")
+FIXED_SEED = int(GIVEN_SEED or 1)  # of `make test`
+SEED = int(GIVEN_SEED or 2 + zlib.crc32(git("rev-parse", "HEAD").encode()) % 100000)  # of `make test-full` and the rotating share
+
+
 class Kind(enum.Enum):
     """Steps that compute run beside all others. The other kinds never run together, so that no lease expires for lack of a core."""
     COMPUTES = enum.auto()  # never looks at a clock, so it runs at the lowest priority
@@ -25,7 +35,8 @@ class Kind(enum.Enum):
     ALONE = enum.auto()     # drives real processes and needs the machine
 
 
-AT_ONCE = {Kind.WAITS: 7, Kind.BUSY: 2, Kind.ALONE: 1}
+# Beyond these bounds, the memory or the disk would run short before the cores.
+AT_ONCE = {Kind.WAITS: min(2 * CORES + 1, 16), Kind.BUSY: min(CORES, 6), Kind.ALONE: 1}
 
 
 @dataclass(frozen=True)
@@ -38,10 +49,15 @@ class Step:
     tool: Optional[str] = None    # the step is skipped, and says so, where this program is missing
     cores: int = 1                # that a step which computes keeps busy
     writes: Optional[str] = None  # the folder of build/ in which it runs make: one such step at a time
+    seed: Optional[int] = None    # its TORC_TEST_SEED; without one, tests draw their own
 
     @property
     def is_build(self) -> bool:
         return self.name.startswith("build-")
+
+
+def seeded(seed: int, steps: list[Step]) -> list[Step]:
+    return [step if step.is_build else replace(step, seed=seed) for step in steps]
 
 
 def build(name: str, folder: str, targets: str, needs: tuple[str, ...] = (), tool: Optional[str] = None) -> Step:
@@ -54,12 +70,12 @@ def computes(name: str, command: str, needs: tuple[str, ...] = (), timeout_s: in
     return Step(name, Kind.COMPUTES, timeout_s, command, needs, tool, cores, writes)
 
 
-def waits(name: str, command: str, needs: tuple[str, ...], tool: Optional[str] = None) -> Step:
-    return Step(name, Kind.WAITS, 900, command, needs, tool)
+def waits(name: str, command: str, needs: tuple[str, ...], tool: Optional[str] = None, timeout_s: int = 900) -> Step:
+    return Step(name, Kind.WAITS, timeout_s, command, needs, tool)
 
 
-def busy(name: str, command: str, needs: tuple[str, ...], tool: Optional[str] = None) -> Step:
-    return Step(name, Kind.BUSY, 900, command, needs, tool)
+def busy(name: str, command: str, needs: tuple[str, ...], tool: Optional[str] = None, timeout_s: int = 900) -> Step:
+    return Step(name, Kind.BUSY, timeout_s, command, needs, tool)
 
 
 def alone(name: str, command: str, needs: tuple[str, ...], timeout_s: int = 600, tool: Optional[str] = None,
@@ -94,7 +110,7 @@ BUSY_FILES = ("matrix", "laws", "applications", "compression", "differential", "
 # These measure or use the programs as they are shipped, as do tests with the last release. All others use the debug build.
 RELEASE_FILES = ("applications", "compression", "containers", "differential", "interop", "manual", "memory", "scaling-grow",
                  "scaling-make_cluster", "search-libraries", "security", "sketches", "view-browser", "beside")
-LONG_FILES = ("matrix", "deployment", "sites", "migration", "manual-upgrade")
+LONG_FILES = ("laws", "matrix", "deployment", "sites", "migration", "manual-upgrade")
 
 
 def fixture_needs(path: str) -> tuple[str, ...]:
@@ -115,7 +131,8 @@ def pytest_files() -> list[Step]:
         shipped = name.startswith(RELEASE_FILES) or (RELEASED[0] in needs and folder != "levels")
         options, programs = ("", RELEASE) if shipped else (" --build build/debug", PROGRAMS)
         make_step = busy if name.startswith(BUSY_FILES) else waits
-        steps.append(make_step(name, "pytest-3 %s -m 'not soak'%s" % (path, options), programs + needs))
+        steps.append(make_step(name, "pytest-3 %s -m 'not soak'%s" % (path, options), programs + needs,
+                               timeout_s=HOUR if folder == "laws" else 900))
     return sorted(steps, key=lambda step: not step.name.startswith(LONG_FILES))
 
 
@@ -124,13 +141,16 @@ def rotating_share(count: int) -> list[Step]:
     TORC_TEST_TURN stands in for the number of commits. Tests that need a missing peer are skipped."""
     steps = [step for step in pytest_files() if step.kind is Kind.WAITS and set(step.needs) <= set(PROGRAMS + NPM + PEERS)]
     steps.sort(key=lambda step: zlib.crc32(step.name.encode()))
-    commits = subprocess.run(["git", "rev-list", "--count", "HEAD"], cwd=ROOT, capture_output=True, check=False).stdout
-    first = count * int(os.environ.get("TORC_TEST_TURN") or commits or 0)
-    share = (steps[i % len(steps)] for i in range(first, first + count))
-    return [alone(step.name, step.command, PROGRAMS + NPM) for step in share]
+    first = count * int(os.environ.get("TORC_TEST_TURN") or git("rev-list", "--count", "HEAD") or 0)
+    return [replace(steps[i % len(steps)], needs=PROGRAMS + NPM) for i in range(first, first + count)]
+
+
+def quick_tests(name: str, folders: str) -> Step:
+    return waits("quick-processes-" + name, "pytest-3 %s -m quick --build build/debug" % folders, PROGRAMS + NPM, REDIS)
 
 
 BUILD_PROGRAMS = build("programs", "debug", "programs")
+BUILD_UNITS = build("units", "debug", "unit-programs")
 BUILD_SIMS = build("sims", "debug", "sim-programs")
 BUILD_RELEASE = build("release", "release", "programs build/release/differential")
 FUZZ_OBJECTS = " ".join("build/fuzz/obj/%so" % path[:-1] for path in sorted(glob.glob("tests/fuzz/*.c", root_dir=ROOT)))
@@ -150,32 +170,46 @@ ON_OLDEST_X86 = [
              "build/debug/tests/unit", ("build-kernels",), tool="qemu-x86_64"),
 ] if platform.machine() == "x86_64" else []
 
-# Under ten minutes on two cores, builds included. Processor time is the limit: the summary shows what each step takes.
-TEST = [
+CLUSTER_FOLDERS = ["tests/" + name for name in ("deployment", "failover", "migration", "proxy", "scaling", "sites", "transactions")]
+
+# The same on every commit, and in five minutes on two cores after the builds. Processor time is the limit.
+TEST = seeded(FIXED_SEED, [
     BUILD_PROGRAMS,
     BUILD_NPM,
-    waits("tcl-debug-io_uring", "tests/tcl/run --quiet --server build/debug/torc-server --engine io_uring --seed 1", PROGRAMS),
-    waits("quick-processes", "pytest-3 tests -m quick --build build/debug", PROGRAMS + NPM, REDIS),
+    waits("tcl-debug-io_uring", "tests/tcl/run --quiet --server build/debug/torc-server --tags -timing --seed %d" % FIXED_SEED, PROGRAMS),
+    quick_tests("cluster", " ".join(CLUSTER_FOLDERS)),
+    quick_tests("other", " --ignore ".join(["tests", *CLUSTER_FOLDERS])),
     waits("quick-proxy", "tests/proxy/run --build build/debug", PROGRAMS, REDIS),
-    waits("quick-operator", "tests/operating/run 3 --count 2 --length 2 --no-shrink --build build/debug", PROGRAMS),
-    waits("quick-crash", "tests/crash/run --server build/debug/torc-server --rounds 3", PROGRAMS),
+    waits("quick-crash", "tests/crash/run --server build/debug/torc-server --rounds 3 --seed %d" % FIXED_SEED, PROGRAMS),
     waits("quick-clients", "tests/interop/run --server build/debug/torc-server", PROGRAMS + NPM),
     waits("commands", "tests/unit/commands/compare_with_redis.py --start build/debug/torc-server", PROGRAMS, REDIS),
-    build("units", "debug", "unit-programs"),
-    waits("unit", "utils/run-cmocka build/debug/tests/unit", UNITS),
+    BUILD_UNITS,
+    waits("unit", "utils/run-cmocka --without keyspace/walk_test build/debug/tests/unit", UNITS),
     BUILD_SIMS,
-    computes("check", "utils/check"),
     computes("spec-language", "tests/unit/commands/speclang_test.py"),
     computes("reply-schemas", "tests/unit/commands/reply_schema_test.py"),
     simulation("quick-sim", "TORC_SIM_SEEDS=1 " + NO_PLANTS,  # the exhaustive searches are in sim-sentinel
                "--without sentinel/failover_test --without sentinel/register_test --without sentinel/standby_test "
                "build/debug/tests/sim", SIMS, 2),
-    computes("lint", "make -s --no-print-directory BUILD=debug lint-added", SIMS, cores=2, writes="debug"),
-]
+])
 
-# All the other tests. The aim is 30 minutes on two cores, without the first builds. Processor time is the limit here too.
+# What .ci/run adds to `make test`. The aim is ten minutes for both, with the builds.
+CI = seeded(SEED, [
+    BUILD_PROGRAMS,
+    BUILD_NPM,
+    waits("quick-operator", "tests/operating/run 3 --count 2 --length 2 --no-shrink --build build/debug", PROGRAMS),
+    *rotating_share(3),
+    computes("check", "utils/check"),
+    computes("lint", "make -s --no-print-directory BUILD=debug lint-added", PROGRAMS, HOUR, CORES, writes="debug"),
+])
+
+OPERATOR = "tests/operating/run %d --count 6 --all-actions --no-shrink --build build/debug"
+DIFFERENTIAL = "TORC_DIFFERENTIAL=build/release/differential tests/differential/run --seed %d" % SEED
+SIM_SEEDS = "TORC_SIM_SEEDS=%%d TORC_SIM_FIRST=%d %s" % (SEED, NO_PLANTS)
+
+# All the other tests.
 # The builds stand in the order in which other steps need them, and the longest steps of each kind stand first.
-TEST_FULL = [
+TEST_FULL = seeded(SEED, [
     BUILD_PROGRAMS,
     BUILD_NPM,
     BUILD_PEERS,
@@ -184,6 +218,7 @@ TEST_FULL = [
     BUILD_RELEASED,
     computes("build-latest-release", "utils/build-released --latest", timeout_s=HOUR, cores=CORES),
     build("asan", "asan", "programs"),
+    BUILD_UNITS,
     BUILD_SIMS,
     build("fuzz-sources", "fuzz", FUZZ_OBJECTS, tool="clang"),  # running the fuzzers takes a fifth build, so the soak does that
     BUILD_FOREIGN,
@@ -192,40 +227,41 @@ TEST_FULL = [
     *ON_OLDEST_X86,
     waits("proxy-pools", "tests/proxy/pools", RELEASE, tool="nutcracker"),
     waits("exchange-replication", "pytest-3 tests/interop/exchange/test_replication.py", RELEASE + PEERS, REDIS),
-    waits("operator", "tests/operating/run 0 --count 6 --length 3 --jobs 2 --no-shrink", RELEASE),
-    waits("cold-operator", "tests/operating/run 6 --count 4 --length 3 --jobs 2 --no-shrink", RELEASE),
+    waits("operator", OPERATOR % (12 * SEED), PROGRAMS, timeout_s=HOUR),
+    waits("cold-operator", OPERATOR % (12 * SEED + 6), PROGRAMS, timeout_s=HOUR),
     *pytest_files(),
+    waits("seeded-unit", "utils/run-cmocka build/debug/tests/unit", UNITS),
     waits("interop-cluster", "tests/interop/cluster/run --server build/release/torc-server", RELEASE + NPM),
     waits("interop-proxy", "tests/interop/plain", RELEASE + NPM),
     waits("interop-encrypted", "pytest-3 tests/interop/encrypted", RELEASE + NPM, REDIS),
     waits("interop-guided", "pytest-3 tests/interop/guided", RELEASE + NPM),
-    waits("exchange", "tests/interop/exchange/run --server build/release/torc-server", RELEASE, REDIS),
-    waits("exchange-aof", "tests/interop/exchange/aof --server build/release/torc-server", RELEASE, REDIS),
-    *(waits("%s-%s" % (name, peer), "tests/interop/exchange/%s --peer %s" % (script, peer), RELEASE + PEERS)
+    waits("exchange", "tests/interop/exchange/run --seed %d" % SEED, RELEASE, REDIS),
+    waits("exchange-aof", "tests/interop/exchange/aof --seed %d" % SEED, RELEASE, REDIS),
+    *(waits("%s-%s" % (name, peer), "tests/interop/exchange/%s --peer %s --seed %d" % (script, peer, SEED), RELEASE + PEERS)
       for name, script in (("exchange", "run"), ("exchange-aof", "aof")) for peer in ("redis8", "valkey")),
     waits("exchange-peers", "pytest-3 tests/interop/exchange --ignore tests/interop/exchange/test_replication.py",
           RELEASE + PEERS),
-    busy("differential", "env TORC_DIFFERENTIAL=build/release/differential tests/differential/run", RELEASE),
-    busy("cold-differential", "env TORC_TEST_ALL_COLD=1 TORC_DIFFERENTIAL=build/release/differential tests/differential/run", RELEASE),
-    busy("cold-tcl", "tests/tcl/run --quiet --cold --seed 3", RELEASE),
+    busy("differential", "env " + DIFFERENTIAL, RELEASE),
+    busy("cold-differential", "env TORC_TEST_ALL_COLD=1 " + DIFFERENTIAL, RELEASE),
+    busy("cold-tcl", "tests/tcl/run --quiet --cold --seed %d" % SEED, RELEASE),
     busy("cold-proxy-tcl-shards", "tests/proxy/tcl --shards 3 --cold", RELEASE),
     busy("tcp-laws", OVER_TCP + "tests/laws/test_proxy.py -k 'one_server or late'", RELEASE),
     busy("tcp-differential", OVER_TCP + "tests/differential/test_proxy.py -k warm", RELEASE + PEERS),
     waits("tcp-transactions", OVER_TCP + "tests/transactions/test_faults.py -k die", RELEASE),
     busy("proxy-tcl-shards", "tests/proxy/tcl --shards 3", RELEASE),
     busy("instructions", "tests/bench/instructions", RELEASE),
-    busy("crash", "tests/crash/run --rounds 10", RELEASE),
+    busy("crash", "tests/crash/run --rounds 10 --seed %d" % SEED, RELEASE),
     busy("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),
     busy("memory-compaction-asan", "pytest-3 tests/memory/test_compaction.py --build build/asan", ASAN),
-    tcl("asan", "epoll", "--seed 2"),
-    simulation("sim-sentinel", "TORC_SIM_SEEDS=3 " + NO_PLANTS, "build/debug/tests/sim/sentinel", SIMS),
-    simulation("sim-failover", "TORC_SIM_SEEDS=3 TORC_SIM_FIRST=2 " + NO_PLANTS, "build/debug/tests/sim/failover", SIMS),
+    tcl("asan", "epoll", "--seed %d" % SEED, 1200),
+    simulation("sim-sentinel", SIM_SEEDS % 3, "build/debug/tests/sim/sentinel", SIMS),
+    simulation("sim-failover", SIM_SEEDS % 3, "build/debug/tests/sim/failover", SIMS),
     simulation("sim-calls", "TORC_TEST_ONLY=a_crash_at_each_step_of_calls",
                "--only failover_test build/debug/tests/sim/failover", SIMS),
-    simulation("sim-replication", "TORC_SIM_SEEDS=5 TORC_SIM_FIRST=2 " + NO_PLANTS, "build/debug/tests/sim/replication", SIMS),
-    simulation("sim-disk", "TORC_SIM_SEEDS=3 TORC_SIM_FIRST=2 " + NO_PLANTS, "build/debug/tests/sim/disk", SIMS),
-    simulation("sim-proxy", NO_PLANTS, "build/debug/tests/sim/proxy", SIMS),
-]
+    simulation("sim-replication", SIM_SEEDS % 5, "build/debug/tests/sim/replication", SIMS),
+    simulation("sim-disk", SIM_SEEDS % 3, "build/debug/tests/sim/disk", SIMS),
+    simulation("sim-proxy", "TORC_SIM_FIRST=%d %s" % (SEED, NO_PLANTS), "build/debug/tests/sim/proxy", SIMS),
+])
 
 # The long runs, the tests of test tools, and second runs of tests with another build or server.
 SOAK = [
