@@ -179,7 +179,7 @@ TEST = seeded(FIXED_SEED, [
     waits("tcl-debug-io_uring", "tests/tcl/run --quiet --server build/debug/torc-server --tags -timing --seed %d" % FIXED_SEED, PROGRAMS),
     quick_tests("cluster", " ".join(CLUSTER_FOLDERS)),
     quick_tests("other", " --ignore ".join(["tests", *CLUSTER_FOLDERS])),
-    waits("quick-proxy", "tests/proxy/run --build build/debug", PROGRAMS, REDIS),
+    waits("quick-proxy", "tests/proxy/run --untimed --build build/debug", PROGRAMS, REDIS),
     waits("quick-crash", "tests/crash/run --server build/debug/torc-server --rounds 3 --seed %d" % FIXED_SEED, PROGRAMS),
     waits("quick-clients", "tests/interop/run --server build/debug/torc-server", PROGRAMS + NPM),
     waits("commands", "tests/unit/commands/compare_with_redis.py --start build/debug/torc-server", PROGRAMS, REDIS),

@@ -180,7 +180,6 @@ def test_failover_works_when_a_sentinel_dies_with_the_primary(deployment):
     deployment.recover()
 
 
-@pytest.mark.quick
 def test_writes_continue_without_any_sentinel(deployment):
     """The replicas renew the primary's lease when all sentinels are dead."""
     with Counters(deployment) as counters:

@@ -13,12 +13,19 @@ import redis
 from world import ROOT, wait_until
 
 TESTS = []
+TIMED = set()
 
 
 def test(function):
     """Lists a test. Its name is what it says, with underscores."""
     TESTS.append(function)
     return function
+
+
+def timed_test(function):
+    """Lists a test that a stall of the machine can fail."""
+    TIMED.add(function)
+    return test(function)
 
 
 def equal(seen, wanted):
@@ -55,12 +62,12 @@ def on_both_threads(world):
     return clients[-8:]
 
 
-def run(world, only):
+def run(world, only, untimed):
     """(passed, failed)"""
     passed, failed = 0, 0
     for function in TESTS:
         name = function.__name__.replace("_", " ")
-        if only and only not in name:
+        if (only and only not in name) or (untimed and function in TIMED):
             continue
         try:
             function(world)
@@ -80,6 +87,7 @@ def main(description, begin):
     parser.add_argument("--build", default=os.path.join(ROOT, "build", "release"), help="folder of the programs")
     parser.add_argument("--engine", default="auto", choices=["auto", "io_uring", "epoll"], help="the proxy's")
     parser.add_argument("--only", help="tests whose name contains this")
+    parser.add_argument("--untimed", action="store_true", help="leaves out the tests that depend on timing")
     parser.add_argument("--folder", help="where data and logs stay, to look at them")
     arguments = parser.parse_args()
     passed, failed = 0, 0
@@ -87,7 +95,7 @@ def main(description, begin):
     with keeps if arguments.folder else tempfile.TemporaryDirectory(prefix="torc-proxy.") as folder:
         world = begin(os.path.abspath(arguments.build), arguments.engine, folder)
         try:
-            passed, failed = run(world, arguments.only)
+            passed, failed = run(world, arguments.only, arguments.untimed)
         finally:
             try:
                 world.end()

@@ -6,7 +6,7 @@ import time
 
 import redis
 
-from checks import equal, read_exactly, refused, test
+from checks import equal, read_exactly, refused, test, timed_test
 from world import answering, proxy_of, server_of, wait_until
 
 QUICK = "--health-check-interval", "20"
@@ -135,7 +135,7 @@ def a_server_that_is_back_serves_at_once(world):
             wait_until(serves, "it serves again")
 
 
-@test
+@timed_test
 def a_stalled_proxy_does_not_mark_servers_down(world):
     """The proxy is stopped for longer than the health check and request timeouts."""
     server = world.servers[0]

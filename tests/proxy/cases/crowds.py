@@ -9,7 +9,7 @@ import threading
 
 import redis
 
-from checks import equal, read_exactly, test
+from checks import equal, read_exactly, test, timed_test
 from world import PATIENCE_S, Process, free_ports, listening, wait_until
 
 
@@ -163,7 +163,7 @@ def is_served(client, value):
     return True
 
 
-@test
+@timed_test
 def hostile_servers_and_clients_do_no_harm(world):
     """Broken replies to every kind of request, broken requests: the proxy goes on, and a healthy shard is served."""
     rng = random.Random(int(os.environ.get("TORC_TEST_SEED", "5")))

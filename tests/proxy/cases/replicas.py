@@ -7,7 +7,7 @@ import time
 
 import redis
 
-from checks import equal, refused, test
+from checks import equal, refused, timed_test
 from world import PATIENCE_S, Process, free_ports, wait_until
 
 
@@ -65,7 +65,7 @@ def with_each_server(function):
         def one(world, server=server):
             function(world, server)
         one.__name__ = "%s_of_%s" % (function.__name__, server.replace("-", "_"))
-        test(one)
+        timed_test(one)
 
 
 @with_each_server

@@ -10,7 +10,7 @@ import time
 
 import redis
 
-from checks import equal, read_exactly, refused, test
+from checks import equal, read_exactly, refused, test, timed_test
 from world import PATIENCE_S, Process, free_ports, wait_until
 
 
@@ -85,7 +85,7 @@ def replies_come_in_the_order_of_a_pipeline(world):
     equal(p.execute(), wanted)
 
 
-@test
+@timed_test
 def a_request_beside_a_reply_leaves_soon(world):
     """Such requests wait for the proxy's next turn, which must come by itself: a timer would take 50 ms."""
     s = world.raw()

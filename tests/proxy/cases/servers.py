@@ -9,7 +9,7 @@ import time
 
 import redis
 
-from checks import equal, read_exactly, refused, test
+from checks import equal, read_exactly, refused, test, timed_test
 from world import NAMES, PATIENCE_S, Process, free_ports, listening, wait_until
 
 
@@ -91,7 +91,7 @@ def moved_is_followed(world):
             node.end()
 
 
-@test
+@timed_test
 def a_server_that_takes_no_connections(world):
     """What waited for one is refused, and not sent when it comes about after all."""
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder, socket.socket() as door:
@@ -350,7 +350,7 @@ def slots_change_their_owner_under_load(world):
             process.end()
 
 
-@test
+@timed_test
 def servers_that_point_at_each_other_are_asked_again(world):
     """A change of map that stops half-way: each of two servers says that the other one has the slots. Who asks waits until
     one of them takes them, in the order of its commands; when nobody does, it is told after request-timeout."""

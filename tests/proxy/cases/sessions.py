@@ -5,7 +5,7 @@ import threading
 
 import redis
 
-from checks import equal, on_both_threads, read_exactly, refused, test
+from checks import equal, on_both_threads, read_exactly, refused, test, timed_test
 from world import PATIENCE_S, wait_until
 
 
@@ -111,7 +111,7 @@ def connections_that_nobody_blocks_on_are_few(world):
     wait_until(lambda: server.info("clients")["connected_clients"] <= before + 17 * threads, "most connections are closed")
 
 
-@test
+@timed_test
 def who_waits_is_not_idle(world):
     r = world.client(single_connection_client=True)
     r.config_set("timeout", 1)

@@ -131,7 +131,7 @@ tags {aof external:skip torc} {
             wait_done_loading r
             assert_equal valuemore [r get key]
         }
-    } {} {needs:debug}
+    } {} {needs:debug timing}
 
     test "Rewrites and snapshots wait for each other" {
         set folder [tmpdir aof]

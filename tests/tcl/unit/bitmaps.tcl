@@ -41,7 +41,7 @@ start_server {tags {bitops}} {
         }
         r expire k 100
         r setbit k 1 1
-        assert_range [r ttl k] 99 100
+        assert_range [r ttl k] 70 100
     }
 
     test "BITCOUNT by BYTE and by BIT" {

@@ -39,7 +39,7 @@ start_server {tags {expire}} {
             {persist nothing}   0
             {ttl k}             -1
         }
-    }
+    } {} {timing}
 
     test "TTL rounds to the nearest second" {
         r set k v
@@ -47,7 +47,7 @@ start_server {tags {expire}} {
         assert_equal 11 [r ttl k]
         r pexpireat k 4102444800600
         assert_equal 4102444801 [r expiretime k]
-    }
+    } {} {timing}
 
     test "A moment that is past deletes at once" {
         foreach {command when} {expire 0  expire -1  pexpire 0  pexpire -100  expireat 1  pexpireat 1  expireat 0} {
@@ -235,7 +235,7 @@ start_server {tags {expire}} {
         # all three moments are past now, the first one's and the third one's are void
         after 30
         lsort [r keys *]
-    } {later never}
+    } {later never} {timing}
 }
 
 start_server {tags {expire torc}} {
@@ -258,5 +258,5 @@ start_server {tags {expire torc}} {
         wait_for_condition 40 50 { [r dbsize] == 0 } else { fail "[r dbsize] keys are left" }
         assert_equal 100000 [s expired_keys]
         $rd close
-    }
+    } {} {timing}
 }

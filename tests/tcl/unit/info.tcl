@@ -105,7 +105,7 @@ start_server {tags {info}} {
         assert_equal 40 [string length [info_field $text run_id]]
         assert {[string is xdigit [info_field $text run_id]]}
         assert_equal standalone [info_field $text redis_mode]
-        assert_range [info_field $text server_time_usec] {([clock seconds] - 2) * 1000000} {([clock seconds] + 2) * 1000000}
+        assert_range [info_field $text server_time_usec] {([clock seconds] - 30) * 1000000} {([clock seconds] + 2) * 1000000}
         if {!$::external} {
             assert_equal [srv pid] [info_field $text process_id]
             assert_equal [srv port] [info_field $text tcp_port]

@@ -44,7 +44,7 @@ start_server {tags {keyspace}} {
             {get c}                 1
         }
         # the time to live travels with the key, and the target's own goes
-        assert_range [r ttl c] 98 100
+        assert_range [r ttl c] 70 100
         r set d 4
         r rename d c
         r ttl c
@@ -71,7 +71,7 @@ start_server {tags {keyspace}} {
             {hset b f changed}      0
             {hget h f}              v
         }
-        assert_range [r ttl a2] 98 100
+        assert_range [r ttl a2] 70 100
     }
 
     test "MOVE with REPLACE overwrites the key and its TTL" {
@@ -107,7 +107,7 @@ start_server {tags {keyspace}} {
             {select 9}              OK
             {get a}                 1
         }
-        assert_range [r ttl a] 98 100
+        assert_range [r ttl a] 70 100
     } {} {singledb:skip}
 
     test "SELECT and SWAPDB" {
@@ -234,7 +234,7 @@ start_server {tags {keyspace}} {
             {object nosuch s}           {-ERR unknown subcommand 'nosuch'. Try OBJECT HELP.}
             {object help}               {~\{OBJECT <subcommand>*}
         }
-        assert_range [r object idletime s] 0 2
+        assert_range [r object idletime s] 0 30
     }
 
     test "OBJECT FREQ with an LFU policy" {

@@ -145,7 +145,7 @@ start_server {tags {migrate external:skip torc} overrides {save ""}} {
             $slow close
             assert_equal after [$target get key]
             r exists key
-        } {0}
+        } {0} {timing}
 
         test "A key that goes while it is on its way is gone there, too" {
             r set key before
@@ -158,7 +158,7 @@ start_server {tags {migrate external:skip torc} overrides {save ""}} {
             assert_equal OK [$slow read]
             $slow close
             list [r exists key] [$target exists key]
-        } {0 0}
+        } {0 0} {timing}
 
         test "A client that leaves meanwhile does not stop it" {
             r set key value
@@ -169,7 +169,7 @@ start_server {tags {migrate external:skip torc} overrides {save ""}} {
             $slow close
             wait_for_condition 500 10 { [r exists key] == 0 } else { fail "it was not moved" }
             $target get key
-        } {value}
+        } {value} {timing}
 
         test "A server that does not answer in time" {
             r set key value
@@ -177,7 +177,7 @@ start_server {tags {migrate external:skip torc} overrides {save ""}} {
             assert_error "IOERR error or timeout reading to target instance" {r migrate $host $port key 0 200}
             assert_equal value [r get key]
             $target client unpause
-        }
+        } {} {timing}
 
     test "MIGRATE: a kept connection that the other side closed is replaced" {
         $target flushall

@@ -59,7 +59,7 @@ start_server {tags {multi}} {
         assert {[regexp {cmdstat_exec:calls=1,usec=([0-9]+)} [r info commandstats] -> usec]}
         assert_morethan $usec 60000
         if {[s eventloop_duration_cmd_sum] ne ""} { assert_lessthan [s eventloop_duration_cmd_sum] [expr {$usec + 30000}] }
-    } {} {needs:debug}
+    } {} {needs:debug timing}
 
     test "CLIENT LIST tells what a session sent last, and how much it queued" {
         set rd [redis_deferring_client]
@@ -267,7 +267,7 @@ start_server {tags {multi}} {
         set answer [r exec]
         r debug set-active-expire 1
         set answer
-    } {} {needs:debug}
+    } {} {needs:debug timing}
 
     test "A watched key that had expired before does not abort" {
         r debug set-active-expire 0
@@ -303,7 +303,7 @@ start_server {tags {multi}} {
         r multi
         r ping
         r exec
-    } {}
+    } {} {timing}
 
     test "A connection that ends leaves nothing half done" {
         r set x 1

@@ -117,7 +117,7 @@ start_server {tags {slices torc}} {
         set all [$rd read]
         $rd close
         assert_equal 300000 [llength [lsort -unique $all]]
-    } {} {needs:debug}
+    } {} {needs:debug timing}
 
     test "KEYS returns what stays while keys come and go" {
         r flushall
@@ -140,7 +140,7 @@ start_server {tags {slices torc}} {
         $rd close
         assert_equal 30000 [llength $lines]
         assert_match "id=$id addr=*:* laddr=*:* fd=* cmd=* " "[lindex $lines end] "
-    }
+    } {} {timing}
 
     test "A port in use is refused at once" {
         set listener [socket -server port::refuse -myaddr 127.0.0.1 0]

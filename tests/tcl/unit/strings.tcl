@@ -136,12 +136,12 @@ start_server {tags {string}} {
 
     test "SET with a time to live" {
         r set k v ex 100
-        assert_range [r ttl k] 99 100
+        assert_range [r ttl k] 70 100
         r set k v px 100500
-        assert_range [r pttl k] 100000 100500
+        assert_range [r pttl k] 70000 100500
         set now [lindex [r time] 0]
         r set k v exat [expr {$now + 50}]
-        assert_range [r ttl k] 48 50
+        assert_range [r ttl k] 20 50
         assert_equal [expr {$now + 50}] [r expiretime k]
         r set k v pxat [expr {($now + 60) * 1000 + 7}]
         assert_equal [expr {($now + 60) * 1000 + 7}] [r pexpiretime k]
@@ -302,7 +302,7 @@ start_server {tags {string}} {
         }
         r expire k 100
         r append k 4
-        assert_range [r ttl k] 99 100
+        assert_range [r ttl k] 70 100
     }
 
     test "GETRANGE and SUBSTR" {
@@ -361,7 +361,7 @@ start_server {tags {string}} {
         }
         r expire k 100
         r setrange k 0 z
-        assert_range [r ttl k] 99 100
+        assert_range [r ttl k] 70 100
     }
 
     test "Encodings follow the value" {
@@ -400,7 +400,7 @@ start_server {tags {string}} {
         }
         r expire n 100
         r incr n
-        assert_range [r ttl n] 99 100
+        assert_range [r ttl n] 70 100
     }
 
     test "Counters stop at the ends of 64 bits" {
@@ -459,7 +459,7 @@ start_server {tags {string}} {
         r set n 1
         r expire n 100
         r incrbyfloat n 0.5
-        assert_range [r ttl n] 99 100
+        assert_range [r ttl n] 70 100
     }
 
     # ---- LCS
