@@ -187,14 +187,18 @@ def test_a_log_stops_growing_when_a_copy_is_smaller(sandbox, rng):
 
 
 def test_the_log_holds_only_what_has_changed(sandbox, rng):
-    """The least of three runs counts, because statistics and buffers take memory at their first use."""
+    """The first run does not count, because statistics and buffers take memory at their first use."""
     shard = Shard(sandbox, rng)
     for kind, (_, _, changes) in KINDS.items():
         shard.fill(kind, 6000)
         wait_until(lambda: not shard.server.info("memory")["lazyfree_pending_objects"], "the former value is freed")
-        size = shard.direct.run("MEMORY", "USAGE", shard.keys["K"])
-        grown = min(shard.run(MEASURE, [changes.split(";")[0], "RENAME K O", "RENAME O K"]) for _ in range(3))
-        assert grown < 24 << 10 and (size > 48 << 10 or kind == "tdigest"), (kind, grown, size)
+        texts = [changes.split(";")[0], "RENAME K O", "RENAME O K"]
+        shard.run(MEASURE, texts)
+        before = shard.state(kind)
+        shard.undo(texts)
+        assert shard.state(kind) == before, "there is no log"
+        grown, copied = shard.run(MEASURE, texts), shard.run(MEASURE, ["COPY K O REPLACE"])
+        assert abs(grown) < 24 << 10 and (copied > 32 << 10 or kind == "tdigest"), (kind, grown, copied)
 
 
 def test_the_log_of_a_trimmed_list_is_about_as_large_as_its_elements(sandbox, rng):

@@ -27,6 +27,12 @@ proc served_until_answered {rd} {
     return $served
 }
 
+# How often the data thread has gone to sleep.
+proc sleeps {} {
+    regexp -line {^voluntary_ctxt_switches:\s+(\d+)} [server::read_whole /proc/[srv pid]/status] -> count
+    return $count
+}
+
 proc served_note {fd} {
     set ::answered 1
     fileevent $fd readable {}
@@ -144,13 +150,11 @@ start_server {tags {slices torc}} {
 
     test "A port in use is refused at once" {
         set listener [socket -server port::refuse -myaddr 127.0.0.1 0]
-        # A busy machine can lengthen any one turn, but not all of them.
-        wait_for_condition 1000 10 {
-            [r config resetstat] eq "OK" && [catch {r config set port [lindex [fconfigure $listener -sockname] 2]} refusal] &&
-            [s turn_max_usec] < 5000
-        } else { fail "each refusal took a turn of 5 ms or more" }
+        set before [sleeps]
+        assert_error "*Unable to listen on this port*" {r config set port [lindex [fconfigure $listener -sockname] 2]}
+        # At its start, the server sleeps between 60 tries.
+        assert_lessthan [expr {[sleeps] - $before}] 40
         close $listener
-        assert_match "*Unable to listen on this port*" $refusal
     } {} {external:skip}
 
     test "The keyspace grows and shrinks in steps" {
