@@ -71,7 +71,7 @@ def imitate(folder, name, script):
     """Returns an environment that has this program."""
     (folder / name).write_text("#!/bin/sh\n" + script)
     (folder / name).chmod(0o755)
-    return {"PATH": "%s:%s" % (folder, os.environ["PATH"])}
+    return {"PATH": "%s:%s" % (folder, os.environ["PATH"]), "XDG_CACHE_HOME": str(folder)}
 
 
 @pytest.mark.parametrize("compiler, version, more, stops", [
@@ -96,3 +96,14 @@ def test_the_help_fits_on_one_screen(target):
     done = attempt("make", "-s", target, cwd=ROOT)
     lines = done.stdout.splitlines()
     assert done.returncode == 0 and 10 < len(lines) <= 24 and max(map(len, lines)) <= 100, done.stdout
+
+
+def test_a_file_is_linted_again_only_if_its_inputs_change(tree):
+    for name in ("pylint", "mypy"):
+        environment = imitate(tree, name, f'[ "$1" != --version ] || exec echo {name} $(cat version)\necho >> runs')
+    for path, text, runs in [("a.py", "import b", 2), ("c.py", "", 0), ("b.py", "from c import (\n  d)", 2), ("c.py", "d = 1", 2),
+                             ("e.py", "", 0), (".pylintrc", "[MAIN]", 2), ("version", "9", 2), ("a.py", "import b", 0)]:
+        (tree / path).write_text(text)
+        (tree / "runs").write_text("")
+        assert attempt(tree / "utils/lint", "a.py", cwd=tree, env=environment).returncode == 0
+        assert len((tree / "runs").read_text()) == runs, path
