@@ -396,6 +396,12 @@ test: ## one pass over all parts, the same on every commit (STEPS="unit tcl" for
 	@deps/install build test
 	@utils/test-all $(STEPS)
 
+# The second part of .ci/run.
+.PHONY: test-ci
+test-ci:
+	@deps/install build test lint
+	@utils/test-all --ci $(STEPS)
+
 .PHONY: test-full
 test-full: ## all the other tests: release build, sanitizers, more seeds, hours on two cores
 	@deps/install build test lint fuzz applications browser docs arm64
