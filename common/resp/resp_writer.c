@@ -32,6 +32,10 @@
 #define HEADER_MAX      24 /* type, 20 digits, line end */
 #define PIECE_MAX       ((size_t)16 << 20)
 #define LOAN_MAX        ((size_t)256 << 10) /* what a send takes at once, it copies within the turn */
+/* jemalloc puts an uncounted page beside each allocation of 16 KiB or more, so a long chain gets larger
+ * chunks. */
+#define LONG_CHAIN_BYTES ((size_t)1 << 20)
+#define LONG_CHAIN_CAP   (64 * 1024 - sizeof(struct resp_chunk))
 
 /* --- chunks and their pool --- */
 
@@ -208,6 +212,8 @@ static __attribute__((noinline)) void grow(struct resp_writer *w, size_t len, si
         return;
     }
     seal_last(w);
+    if (w->sealed_bytes > LONG_CHAIN_BYTES && w->lent_bytes == 0 && len < LONG_CHAIN_CAP)
+        len = LONG_CHAIN_CAP;
     go_on_in(w, chunk_take(w->pool, len, w->last == NULL));
 }
 

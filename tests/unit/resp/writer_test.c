@@ -339,7 +339,7 @@ static void long_chains_die_slowly(void **state) {
     int64_t before = account.used;
     int steps = 0;
     while (resp_pool_step(&pool, 10)) {
-        assert_true(account.used < before && account.used >= before - 10 * 16 * 1024);
+        assert_true(account.used < before && account.used >= before - 10 * 64 * 1024);
         before = account.used;
         steps++;
     }
