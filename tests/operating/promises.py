@@ -19,7 +19,7 @@ ACCEPTS_LOSS = re.compile(r"--new|failover \S+ --force|abandon|recover|takeover|
 # Advice for a machine that is gone for good, which is never the case here.
 GIVES_UP = re.compile(r"remove|acks|cancel")
 # The operator has no more cores, and cannot undelete a folder.
-NOT_AN_OPTION = re.compile(r".*cores and memory.*|To bring the files back.*?\. ")
+NOT_AN_OPTION = re.compile(r".*machine's cores.*|To bring the files back.*?\. ")
 # A deployment that is smaller than the manual recommends always has these problems.
 TOO_SMALL = re.compile(r"no replica|only one sentinel|fewer than three|[Nn]o failover|cannot fail over")
 
