@@ -72,6 +72,7 @@ class Reader:
         if self.is_replica:
             write(self.server, "SET", 5)
             wait_until(lambda: self.process.follows(self.server), "the replica has loaded the snapshot")
+            self.server.run("CONFIG", "SET", "maxmemory", 0)  # or the comparison's own pipeline could evict keys
             wait_until_caught_up(self.server, self.process)
             assert contents([self.process]) == contents([self.server])
             assert self.server.info("stats")["sync_full"] == syncs
