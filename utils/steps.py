@@ -280,6 +280,7 @@ SOAK = [
               needs=RELEASE + NPM + PEERS) for step in pytest_files()
       if PROGRAMS[0] in step.needs and not step.name.startswith(("matrix", "laws", "levels"))),
     alone("laws", "pytest-3 tests/laws -m soak --build build/debug", PROGRAMS, HOUR),
+    alone("old-system", "pytest-3 tests/package/test_old_system.py", (), HOUR),
     alone("levels", "pytest-3 tests/levels -m soak --build build/debug", PROGRAMS + ("build-second-release",)),
     alone("operator", "tests/operating/run --count 100 --jobs 4", RELEASE, 2 * HOUR),
     alone("bench-selftest", "tests/bench/selftest", RELEASE, writes="release"),

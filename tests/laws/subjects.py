@@ -11,6 +11,7 @@ from typing import NamedTuple
 import pytest
 
 from bench import rowlib
+from lib import optional
 from matrix.client import Client
 
 from .table import Command, Spec, spec_of
@@ -50,6 +51,7 @@ def subjects() -> dict[str, Subject]:
 def choose(law: str, rng: random.Random, share: float) -> list[Subject]:
     """A share of the subjects, or those that TORC_LAWS names."""
     names = os.environ.get("TORC_LAWS", "").split() or rng.sample(list(subjects()), round(share * len(subjects())))
+    names = [name for name in names if name != "zones" or not optional.SHAPES & optional.missing()]
     chosen = [subjects()[name] for name in sorted(names) if subjects()[name].variables.get("only", law) == law]
     return chosen or pytest.skip("these subjects are only for other laws")
 
