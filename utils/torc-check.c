@@ -266,7 +266,7 @@ static bool cut_to_time(struct check *c, struct findings *f, bool last) {
         printf(
             "Failed to truncate AOF %s to timestamp %lld to offset %lld because it is not the last file.\n",
             f->name, c->until_s, (long long)f->cut_at);
-        printf("If you insist, remove all files behind it from the manifest by hand, then try again.\n");
+        printf("To discard the later files too, delete their lines from the manifest and try again.\n");
         return false;
     }
     if (f->cut_at == 0) {

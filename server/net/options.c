@@ -50,10 +50,8 @@ bool net_raise_descriptor_limit(struct net *net) {
                     (unsigned long long)now, (unsigned long long)want);
         return false;
     }
-    log_warning(net->log, "You requested maxclients of %lld requiring at least %llu max file descriptors.",
-                (long long)net->conf.maxclients, (unsigned long long)want);
-    log_warning(net->log, "Server can't set maximum open files to %llu because of OS error: %s.",
-                (unsigned long long)want, strerror(error));
+    log_warning(net->log, "maxclients %lld needs %llu open files, which the system refuses: %s.",
+                (long long)net->conf.maxclients, (unsigned long long)want, strerror(error));
     net->conf.maxclients = (int64_t)(now - reserved(net, 0));
     log_warning(net->log,
                 "The process may open only %llu files, so maxclients has been reduced to %lld. 'ulimit -n' "

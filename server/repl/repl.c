@@ -208,9 +208,7 @@ static void cmd_replicaof(struct call *call) {
         char *name = mem_strndup(host->ptr, host->len);
         bool same = repl_is_replica(r) && strcasecmp(r->uplink.host, name) == 0 && r->uplink.port == port;
         if (same && !uplink_waits_for_operator(&r->uplink)) {
-            log_notice(r->parts.log,
-                       "REPLICAOF would result into synchronization with the master we are already connected "
-                       "with. No operation performed.");
+            log_notice(r->parts.log, "REPLICAOF names the current primary, so nothing changes.");
             resp_simple(call->reply, "OK Already connected to specified master");
         } else {
             repl_set_primary(r, name, (int)port, true);

@@ -633,8 +633,7 @@ bool aof_apply_appendonly(void *owner, struct conf_error *err) {
         if (a->rewrite) aof_rewrite_abort(a, "appendonly was turned on, which begins with one of its own");
         a->on_wanted = true; /* as soon as what was begun before has ended */
         if (!may_turn_on(a) || a->parts.keyspace->walk || a->parts.keyspace->unit.in_exec)
-            log_notice(a->parts.log, "AOF was enabled but there is already another background operation. An "
-                                     "AOF background was scheduled to start when possible.");
+            log_notice(a->parts.log, "AOF background was scheduled: the first rewrite waits for other work.");
         if (may_turn_on(a)) turn_on(a);
         return true;
     }
