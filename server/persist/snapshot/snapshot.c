@@ -144,7 +144,11 @@ static void push(struct snapshot *s) {
 
 /* A string that is to be compressed stays in one chunk. */
 static void push_if_full(struct snapshot *s) {
-    if (s->main.out.bytes.len >= CHUNK_BYTES && !rdb_out_awaits_bytes(&s->main.out)) push(s);
+    if (s->main.out.bytes.len < CHUNK_BYTES) return;
+    if (rdb_out_awaits_bytes(&s->main.out))
+        note_length(s, &s->main.out);
+    else
+        push(s);
 }
 
 static void pieces_cut(struct snapshot *s, struct pieces *p) {
