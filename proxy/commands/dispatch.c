@@ -21,6 +21,7 @@
 #include "common/base/panic.h"
 #include "common/commands/databases.h"
 #include "common/commands/describe.h"
+#include "common/commands/surplus.h"
 #include "common/connection/fieldsets.h"
 #include "proxy/cache/hot_cache.h"
 #include "proxy/clients/blocking/requeue.h"
@@ -503,7 +504,7 @@ static const struct command_spec *resolve(struct client *c, const struct slice *
         if (sub == NULL) describe_unknown_sub(&text, argv);
         spec = sub;
     }
-    if (likely(text.len == 0) &&
+    if (likely(text.len == 0) && likely(!command_has_surplus(spec, argv, argc)) &&
         (likely(command_arity_ok(spec, argc)) || config_is_for_shards(spec, argv, argc)))
         return spec;
     if (text.len == 0) buf_printf(&text, "ERR wrong number of arguments for '%s' command", spec->name);

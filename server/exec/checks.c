@@ -1,5 +1,6 @@
 /* The hooks of dispatch itself: what a session's own state allows, and queueing in MULTI. CLIENT PAUSE is in
  * pause.c. */
+#include "common/commands/surplus.h"
 #include "server/exec/exec_int.h"
 #include "server/exec/options.h"
 #include <stdio.h>
@@ -87,6 +88,7 @@ static struct exec_verdict note_data_access(void *owner, struct call *call) {
 
 static struct exec_verdict queue_command(void *owner, struct call *call) {
     if (!multi_queues(call)) return EXEC_PASS;
+    if (command_has_surplus(call->spec, call->argv, call->argc)) return exec_refusal(COMMAND_SURPLUS_ERROR);
     multi_queue(call);
     resp_simple(call->reply, "QUEUED");
     return EXEC_TAKE;

@@ -12,6 +12,7 @@
 #include "common/base/num.h"
 #include "common/commands/across.h"
 #include "common/commands/keys.h"
+#include "common/commands/surplus.h"
 #include "common/connection/fieldsets.h"
 #include "common/io/io.h"
 #include "server/exec/cold_values.h"
@@ -408,7 +409,8 @@ static const char *rejection_of(struct runner *r, struct call *call) {
     const struct command_spec *spec = call->spec;
     if (spec == NULL || (command_is_container(spec) && call->argc > 1))
         return "Unknown Redis command called from script";
-    if (!command_arity_ok(spec, call->argc)) return "Wrong number of args calling Redis command from script";
+    if (!command_arity_ok(spec, call->argc) || command_has_surplus(spec, call->argv, call->argc))
+        return "Wrong number of args calling Redis command from script";
     if (is_denied(r, spec)) return "This Redis command is not allowed from script";
     if (r->read_only && (spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)))
         return "Write commands are not allowed from read-only scripts.";

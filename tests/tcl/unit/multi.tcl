@@ -50,6 +50,12 @@ start_server {tags {multi}} {
         r get a
     } {1}
 
+    test "A surplus argument of SISMEMBER discards the transaction" {
+        r multi
+        assert_error "ERR wrong number of arguments*" {r sismember s a b}
+        assert_error "EXECABORT*" {r exec}
+    }
+
     test "The time of EXEC is that of all its commands" {
         r config resetstat
         r multi

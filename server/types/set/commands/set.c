@@ -3,6 +3,7 @@
  * A set that loses its last member goes with it; a command that adds one makes the set. */
 #include "server/types/set/set.h"
 #include "commands/command_ids.h"
+#include "common/commands/surplus.h"
 #include "server/keyspace/request/keys.h"
 #include "server/types/set/commands/set_common.h"
 
@@ -93,8 +94,8 @@ static void cmd_scard(struct call *call) {
 
 static void cmd_sismember(struct call *call) {
     bool tells_absence = call->argc > 3;
-    if (tells_absence && (call->argc > 4 || !slice_is(call->argv[3], "xx"))) {
-        call_fail_arity(call); /* as in Redis, which has no XX */
+    if (command_has_surplus(call->spec, call->argv, call->argc)) {
+        call_fail_arity(call);
         return;
     }
     const struct entry *e;
