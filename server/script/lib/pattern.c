@@ -9,6 +9,7 @@
  * Scripts see a syntax error only if a match gets that far, so the error is compiled into the last step. */
 #include "server/script/lib/pattern.h"
 #include "server/script/lua/text.h"
+#include <ctype.h>
 
 #define CHOICES_MAX 4000 /* entries of the backtrack stack, which is on the C stack */
 
@@ -138,11 +139,12 @@ static size_t parse_text(const char *s, struct step *step) {
     static const bool stops[256] = {[0] = 1,   ['%'] = 1, ['.'] = 1, ['['] = 1, ['('] = 1, [')'] = 1,
                                     ['$'] = 1, ['?'] = 1, ['*'] = 1, ['+'] = 1, ['-'] = 1};
     size_t len = 0;
-    while (len < sizeof(step->text) && !stops[(unsigned char)s[len]])
-        len++;
-    if (len > 0 && is_quantifier(s[len])) len--;
-    memcpy(step->text, s, len);
-    step->number = (unsigned)len;
+    while (step->number < sizeof(step->text)) {
+        bool is_escaped = s[len] == '%' && ispunct((unsigned char)s[len + 1]);
+        if ((!is_escaped && stops[(unsigned char)s[len]]) || is_quantifier(s[len + is_escaped + 1])) break;
+        len += is_escaped;
+        step->text[step->number++] = s[len++];
+    }
     return len;
 }
 

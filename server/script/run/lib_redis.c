@@ -138,6 +138,7 @@ static int redis_sha1hex(lua_State *L) {
 
 static int redis_log(lua_State *L) {
     enum log_level level = (enum log_level)chosen(L, CHOICE_LEVEL);
+    if (level < runner_of(L)->parts.log->level) return 0;
     char line[LOG_BYTES_MAX] = "", *end = line, *limit = line + sizeof(line);
     for (int arg = 2; !lua_isnone(L, arg) && end < limit; arg++) {
         if (!lua_isstring(L, arg)) continue;
