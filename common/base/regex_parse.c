@@ -497,7 +497,7 @@ struct regex_findings regex_parse(struct regex_program *program, struct slice pa
     if (p.rest.len) fail(&p, "an opening parenthesis is missing");
     if (p.properties > PROPERTIES_MAX) {
         fail(&p, "it has too many properties");
-        p.found.has_no_fallback = p.found.is_ambiguous && program->lookaround_count == 0;
+        p.found.has_no_fallback |= p.found.is_ambiguous && program->lookaround_count == 0;
     }
     emit(&p, REGEX_ACCEPT, 0);
     for (unsigned i = 0; i < program->lookaround_count; i++)
