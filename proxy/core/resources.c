@@ -9,7 +9,7 @@
 #define SHORTAGE_US 100000   /* long enough for the timer of each thread to see it */
 #define QUIET_US    60000000 /* a shortage is logged if there was none for so long */
 
-static uint64_t links_max = UINT32_MAX;
+static uint64_t links_max = UINT32_MAX, logged_clients;
 static int64_t shortage_us = INT64_MIN / 2;
 
 static uint64_t file_limit(void) {
@@ -27,6 +27,12 @@ uint64_t resources_clients_max(const struct thread *t, const struct topology *ma
     for (unsigned i = 0; i < map->shard_count; i++)
         if (map->shards[i].name) servers += 1 + map->shards[i].replica_count;
     uint64_t fitting = proxy_budget_clients(file_limit(), t->crew->count, servers);
+    if (fitting < (uint64_t)t->conf->maxclients &&
+        __atomic_exchange_n(&logged_clients, fitting, __ATOMIC_RELAXED) != fitting)
+        log_warning(t->log,
+                    "The limit of open files leaves room for only %llu clients. Raise it (ulimit -Hn), or "
+                    "lower threads",
+                    (unsigned long long)fitting);
     return MIN(fitting, (uint64_t)t->conf->maxclients);
 }
 
@@ -34,7 +40,6 @@ uint64_t resources_clients_max(const struct thread *t, const struct topology *ma
 bool resources_allow_rings(const struct thread *t, unsigned streams) {
     uint64_t threads = t->crew->count;
     return (io_shm_links(t->io) + streams) * threads <= __atomic_load_n(&links_max, __ATOMIC_RELAXED) &&
-
            io_shm_descriptors(t->io, streams) * threads <= file_limit() / PROXY_RING_FILES_SHARE;
 }
 

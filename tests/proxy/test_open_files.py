@@ -31,6 +31,7 @@ def test_clients_leave_descriptors_for_the_servers(sandbox):
     proxy, servers = start(sandbox, (600, 600))
     limit = proxy.info("clients")["maxclients"]
     assert 150 <= limit < int(proxy.run("CONFIG", "GET", "maxclients")[1])
+    assert "only %d clients" % limit in proxy.log()
     producer, workers = proxy.connect(), []
     with pytest.raises((ReplyError, ConnectionError)):
         for _ in range(limit):
