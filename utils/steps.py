@@ -176,7 +176,8 @@ CLUSTER_FOLDERS = ["tests/" + name for name in ("deployment", "failover", "migra
 TEST = seeded(FIXED_SEED, [
     BUILD_PROGRAMS,
     BUILD_NPM,
-    waits("tcl-debug-io_uring", "tests/tcl/run --quiet --server build/debug/torc-server --tags -timing --seed %d" % FIXED_SEED, PROGRAMS),
+    waits("tcl-debug-io_uring", "tests/tcl/run --quiet --server build/debug/torc-server --engine io_uring --tags -timing "
+          "--seed %d" % FIXED_SEED, PROGRAMS),
     quick_tests("cluster", " ".join(CLUSTER_FOLDERS)),
     quick_tests("other", " --ignore ".join(["tests", *CLUSTER_FOLDERS])),
     waits("quick-proxy", "tests/proxy/run --untimed --build build/debug", PROGRAMS, REDIS),

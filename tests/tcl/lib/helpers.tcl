@@ -362,8 +362,14 @@ proc assert_commands_match {source patterns seen} {
     }
 }
 
+# A heartbeat can come at any time.
+proc next_replicated_write {fd} {
+    set words [read_from_replication_stream $fd]
+    expr {[lindex $words 0] in {ping replconf} ? [next_replicated_write $fd] : $words}
+}
+
 proc assert_replication_stream {fd patterns} {
-    assert_commands_match "the stream" $patterns [lmap _ $patterns { read_from_replication_stream $fd }]
+    assert_commands_match "the stream" $patterns [lmap _ $patterns { next_replicated_write $fd }]
 }
 
 proc close_replication_stream {fd} { close $fd }
