@@ -590,6 +590,7 @@ def live_import(sandbox, deployment):
 
 @pytest.mark.parametrize("export", [backup, file_from_the_proxy, live_import])
 @pytest.mark.parametrize("is_known", [False, True], ids=["unknown", "known"])
+@pytest.mark.no_save_points
 def test_an_export_that_meets_damage_fails_and_says_why(sandbox, export, is_known):
     deployment = sharded(sandbox, 1, options=(*CLUSTER_MODE, *ALL_COLD))
     (server,) = deployment.servers
@@ -601,6 +602,7 @@ def test_an_export_that_meets_damage_fails_and_says_why(sandbox, export, is_know
     assert status and "VERIFY DAMAGED" in output, output
 
 
+@pytest.mark.no_save_points
 def test_a_move_whose_target_loses_a_value_leaves_the_keys_at_the_source(sandbox):
     deployment = sharded(sandbox, 2, options=(*CLUSTER_MODE, *ALL_COLD))
     source = deployment.primary(group_of(deployment, "{tag}"))

@@ -60,6 +60,7 @@ def test_a_sentinel_without_the_password_says_so(sandbox):
     wait_until(lambda: "requires a password, and this sentinel has none" in newcomer.log(), "the log names the password")
 
 
+@pytest.mark.no_save_points
 def test_shared_options_follow_the_guard_file(sandbox):
     """To another port, and into a folder whose torc.guard belongs to another server."""
     deployment = Deployment(sandbox, {GROUP: 2}, sentinels=1, tolerant=True,

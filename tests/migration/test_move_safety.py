@@ -87,6 +87,7 @@ def test_a_target_that_dies_before_it_has_saved_fetches_the_keys_again(shards):
     assert_serves(target, moved_part(data))
 
 
+@pytest.mark.no_save_points
 def test_keys_from_an_older_file_are_deleted_or_safely_reported(shards):
     """The record proves that they are outdated as long as it has the plan that moved them."""
     deployment = shards()

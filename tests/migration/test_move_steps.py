@@ -202,6 +202,7 @@ def test_a_target_restarts_after_the_commit(shards, files):
     assert target.log_tail(1000).count("fetching 512 slots") == (2 if files == "none" else 1)
 
 
+@pytest.mark.no_save_points
 def test_restarts_from_older_files_leave_nothing_behind(shards):
     """The target's file has a partial copy of a cancelled move. Later the source's file has keys that have moved away."""
     deployment = shards()

@@ -112,6 +112,7 @@ def test_only_what_cannot_leave_counts_as_unmovable(sandbox):
     assert server.info("memory")["used_memory"] > 20 << 20
 
 
+@pytest.mark.no_save_points
 def test_full_memory_is_healthy_while_the_disk_makes_room(sandbox):
     deployment = start_cluster(sandbox, ["one", "two"], members=1)
     proxy, (first, second) = deployment.proxy, deployment.servers

@@ -135,6 +135,7 @@ def test_an_interrupted_upgrade_is_finished_and_disturbs_no_client(sandbox):
     assert "Restarting" not in deployment.order(*site.words)
 
 
+@pytest.mark.no_save_points
 def test_it_stops_at_a_process_that_does_not_come_back(sandbox):
     """The servers' program is replaced by another file of the same release, which is damaged at first. Then the data is."""
     site = Installation(sandbox, {"one": 2}, sandbox.build)
@@ -167,6 +168,7 @@ def test_it_stops_at_a_process_that_does_not_come_back(sandbox):
     assert deployment.order(*site.words).count("Restarting") == 1 and primary.info("server")["run_id"] != run_id
 
 
+@pytest.mark.no_save_points
 def test_a_group_without_replicas_needs_persistence_and_force(sandbox):
     site = Installation(sandbox, {"one": 1}, sentinels=1)
     site.install(sandbox.build)

@@ -4,6 +4,7 @@ import os
 import re
 from typing import NamedTuple
 
+import pytest
 from lib import wait_until
 from lib.datasets import FAR_MS, LIBRARY, sharded, small_commands
 from lib.resp import TextConnection, replies
@@ -164,6 +165,7 @@ def run_load(node):
     return [client, *others]
 
 
+@pytest.mark.no_save_points
 def test_every_field(sandbox):
     deployment = sharded(sandbox, 3, options=(*CLUSTER_MODE, *OPTIONS, "--maxmemory", "100mb"))
     proxy, one = run_load(deployment.proxy), run_load(sandbox.server(*OPTIONS, "--maxmemory", "300mb"))

@@ -3,6 +3,7 @@ import json
 import re
 import resource
 
+import pytest
 from lib import Deployment, wait_until
 from lib.scaling import CLUSTER_MODE, assert_holds, fill, slot_counts
 
@@ -41,6 +42,7 @@ def library(name):
     return "#!lua name=%s\nredis.register_function('price', function() return '%s' end)" % (name, name)
 
 
+@pytest.mark.no_save_points
 def test_durable_keys_do_not_move_to_a_volatile_shard(sandbox):
     """The advice removes the difference. The next shard gets the shared option by itself."""
     deployment = start(sandbox, {"one": 1}, *DURABLE)
@@ -68,6 +70,7 @@ def test_intended_differences_are_only_named(sandbox):
         assert "No member of hot has an append-only file" in said
 
 
+@pytest.mark.no_save_points
 def test_a_returning_shard_is_compared_and_loses_its_old_functions(sandbox):
     deployment = start(sandbox, {"one": 1, "two": 1}, *CACHE)
     one, two = deployment.servers
@@ -97,6 +100,7 @@ def test_create_and_add_name_differences(sandbox):
         "--dry-run", "create", new_shard(deployment, "other", (), ("--min-replicas-ack", 1)))
 
 
+@pytest.mark.no_save_points
 def test_a_setting_is_done_only_when_it_is_on_every_disk(sandbox):
     deployment = start(sandbox, {"one": 2})
     fill(deployment, 200, 1000)

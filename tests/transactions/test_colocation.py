@@ -166,6 +166,7 @@ def test_the_source_coordinates_for_moved_slots_while_the_target_saves(sandbox):
     wait_for_plan(deployment)
 
 
+@pytest.mark.no_save_points
 def test_a_set_goes_to_the_shard_that_keeps_it_safest(sandbox):
     deployment = start_cluster(sandbox, GROUPS[:2], automatic_moves=True)
     for safer, other, option, value in ("one", "two", "save", "3600 1"), ("two", "one", "appendonly", "yes"):
