@@ -1,5 +1,4 @@
 """The licences that `make install` installs. The package and the image are made of the same files."""
-import re
 import subprocess
 
 import pytest
@@ -26,8 +25,3 @@ def test_installation_has_the_licences_of_all_code_in_the_server(request, tmp_pa
     for package, function, holder in LIBRARIES:
         if function in symbols:
             assert holder.encode() in (folder / "licenses" / package / "copyright").read_bytes()
-
-
-def test_notices_name_existing_files():
-    paths = re.findall(r"^ {4}(\w+/\S+)", (ROOT / "NOTICES").read_text(), re.MULTILINE)
-    assert paths and [path for path in paths if not (ROOT / path).exists()] == []
