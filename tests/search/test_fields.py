@@ -174,7 +174,8 @@ def test_libraries_are_loaded_on_demand_and_a_missing_one_loses_nothing(sandbox)
     wait_until(lambda: run(lacking, "HGET k l"), "the replica has the language")
     for index in 0, 1, "plain":
         with pytest.raises(redis.ResponseError, match="needs the package lib"):
-            find(lacking, "*", index=index)
+            find(lacking, "同步" if index == "plain" else "*", index=index)
+    assert find(lacking, "english", index="plain") == ""
     wait_until(lambda: lacking.log().count("needs the package lib") == 2, "the log names both libraries")
     run(lacking, "SAVE")
     lacking.stop()

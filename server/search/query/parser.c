@@ -479,14 +479,22 @@ static search_field_mask searched_fields(const struct search_query *query) {
     return fields;
 }
 
+/* One Chinese document that could not be indexed does not stop queries in other languages. */
+static const char *missing_library(const struct search_query *query) {
+    const char *error = search_index_library_error(query->index);
+    if (error && search_schema_load_libraries(query->index->schema)) return error;
+    for (size_t at = 0; error && at < query->request->query.len; at++)
+        if (search_chinese_is_at(query->request->query, at)) return error;
+    return query->language == SEARCH_LANGUAGE_CHINESE ? search_chinese_error() : NULL;
+}
+
 bool search_query_parse(struct search_query *query) {
     const struct search_request *request = query->request;
     query->dialect = request->dialect ? request->dialect : (unsigned)query->options->default_dialect;
     query->language =
         search_language_find(request->language.ptr ? request->language : query->index->schema->language);
     if (query->language < 0) return search_refuse(query->error, "No such language");
-    const char *missing = search_index_library_error(query->index);
-    if (!missing && query->language == SEARCH_LANGUAGE_CHINESE) missing = search_chinese_error();
+    const char *missing = missing_library(query);
     if (missing) return search_refuse(query->error, "%s", missing);
     if (request->query.len > SEARCH_QUERY_BYTES_MAX)
         return search_refuse(query->error, "The query exceeds the limit of %d bytes", SEARCH_QUERY_BYTES_MAX);
