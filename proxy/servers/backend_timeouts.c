@@ -136,6 +136,9 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
         backend_close(b, "it was replaced"); /* its requests are unsent, and go to the new primary */
         return;
     }
+    if (backend_awaits_file(b) && b == u->push_conn) /* a timeout would confirm the subscriptions */
+        for (struct request *r = b->first; r; r = r->behind)
+            r->sent_us = now_us;
     if (backend_awaits_file(b) && now_us - b->first->sent_us > timeout_us) {
         backend_close(b, "the proxy has too many open files"); /* the server's other connections still work */
         return;

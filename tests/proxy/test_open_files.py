@@ -1,5 +1,6 @@
 """A proxy serves each client that it accepts, also when its threads, shards and databases outnumber its file descriptors."""
 import resource
+import select
 
 import pytest
 from lib import Certificates, ReplyError, wait_until
@@ -43,3 +44,15 @@ def test_clients_leave_descriptors_for_the_servers(sandbox):
     wait_until(lambda: sum(server.info("clients")["blocked_clients"] for server in servers) == len(workers), "all workers block")
     producer.run("RPUSH", "queue", *["job"] * len(workers))
     assert all(worker.read() == [b"queue", b"job"] for worker in workers)
+
+
+def test_a_subscription_without_a_descriptor_is_not_confirmed(sandbox):
+    proxy, servers = start(sandbox, (600, 600), "--request-timeout", 100)
+    subscriber = proxy.connect()
+    subscriber.run("PING")
+    resource.prlimit(proxy.pid, resource.RLIMIT_NOFILE, (3, 600))
+    subscriber.send("SUBSCRIBE", "news")
+    assert not select.select([subscriber.socket], [], [], 1)[0]
+    resource.prlimit(proxy.pid, resource.RLIMIT_NOFILE, (600, 600))
+    assert subscriber.read() == [b"subscribe", b"news", 1]
+    assert sum(server.run("PUBLISH", "news", "first") for server in servers) == 1
