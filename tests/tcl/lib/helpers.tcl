@@ -107,28 +107,21 @@ proc get_last_incr_aof_path {client} {
 
 # ---- lists
 
-proc lshuffle {list} {
-    for {set i [llength $list]} {$i > 1} {} {
-        set j [randomInt $i]
-        incr i -1
-        set t [lindex $list $i]
-        lset list $i [lindex $list $j]
-        lset list $j $t
-    }
-    return $list
+# Sorts the elements by random weights.
+proc lshuffle {elements} {
+    set weighted [lmap element $elements { list [expr {rand()}] $element }]
+    lmap pair [lsort -real -index 0 $weighted] { lindex $pair 1 }
 }
 
-proc lremove {list_name value} {
-    upvar 1 $list_name list
-    set at [lsearch -exact $list $value]
-    if {$at >= 0} { set list [lreplace $list $at $at] }
+# Drops every element that equals the value from a list variable.
+proc lremove {variable value} {
+    uplevel 1 [list set $variable [lsearch -all -inline -not -exact [uplevel 1 [list set $variable]] $value]]
 }
 
-proc lpop {list_name} {
-    upvar 1 $list_name list
-    set first [lindex $list 0]
-    set list [lrange $list 1 end]
-    return $first
+# Takes the first element out of a list variable.
+proc lpop {variable} {
+    uplevel 1 [list set $variable [lassign [uplevel 1 [list set $variable]] head]]
+    return $head
 }
 
 # Orders {score member} pairs as a sorted set does.
@@ -319,20 +312,15 @@ proc read_command {fd head} {
     return $words
 }
 
-# Becomes a replica by SYNC, skips the snapshot, answers the channel.
+# Returns a channel on which the server's writes from now on arrive. An ordinary client does the handshake, with its time limit.
 proc attach_to_replication_stream {{level 0}} {
-    set fd [socket [srv $level host] [srv $level port]]
-    fconfigure $fd -translation binary -buffering none
-    puts -nonewline $fd "SYNC\r\n"
-    # newlines keep the connection alive until the snapshot is there
-    while 1 {
-        if {[gets $fd head] < 0} { error "I/O error: SYNC was not answered" }
-        set head [string trim $head]
-        if {$head ne ""} break
-    }
-    if {![regexp {^\$(\d+)$} $head -> count]} { error "SYNC was answered by '$head'" }
-    read $fd $count
-    return $fd
+    set replica [redis_client_by_addr [srv $level host] [srv $level port]]
+    $replica readraw 1
+    # Empty lines keep the connection alive until the snapshot is ready.
+    for {set header [$replica sync]} {$header eq ""} {set header [$replica read]} {}
+    assert_match {$[0-9]*} $header "the reply to SYNC"
+    $replica rawread [scan $header {$%d}]
+    $replica channel
 }
 
 # The next command of the stream as a list; {} if none comes within five seconds.

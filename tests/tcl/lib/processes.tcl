@@ -108,24 +108,24 @@ proc is_alive {server} {
 
 proc process_is_alive {pid} { process::alive $pid }
 
-# SIGSTOP works between two instructions, but not at once: wait until the kernel says that it has stopped.
+# Signals arrive asynchronously, so the kernel's state of the process decides when it is paused.
 proc pause_process {pid} {
-    exec kill -STOP $pid
-    wait_for_condition 200 10 {
-        [string match T* [lindex [exec ps -o state= -p $pid] 0]]
-    } else {
-        fail "process $pid did not stop"
+    while {![regexp -line {^State:\s+[Tt]} [server::read_whole /proc/$pid/status]]} {
+        if {![process::alive $pid] || ![process::signal $pid STOP]} { fail "process $pid cannot be paused" }
     }
 }
 
 proc resume_process {pid} { exec kill -CONT $pid }
 
 # ---- ports
+#
+# Ports are claimed in aligned blocks. A process owns a block while it listens on the block's first port, which excludes the workers
+# of all runs on this machine, even while a server is down. The kernel drops the claim when the process ends, however it ends.
 
 namespace eval port {
-    variable base 21000
-    variable count 400
-    variable last 0
+    variable block_size 20
+    variable unused {}         ;# claimed ports, in the order in which they are given out
+    variable used {}
 }
 
 proc port::is_free {number} {
@@ -136,22 +136,33 @@ proc port::is_free {number} {
 
 proc port::refuse {channel args} { close $channel }
 
-# A port that can be bound now, and its companion 10,000 above (the cluster bus). One worker walks through its own range,
-# so that two workers never meet, and a port just given back is not taken again at once.
-proc port::take {{base ""} {count ""}} {
-    variable last
-    if {$base eq ""} { set base $port::base }
-    if {$count eq ""} { set count $port::count }
-    if {$last < $base || $last >= $base + $count} { set last [expr {$base - 1}] }
-    for {set i 0} {$i < $count} {incr i} {
-        incr last
-        if {$last >= $base + $count} { set last $base }
-        if {[is_free $last] && ($last + 10000 > 65535 || [is_free [expr {$last + 10000}]])} { return $last }
+# Claims the lowest unowned block from --baseport on, and returns its usable ports.
+proc port::claim_block {} {
+    variable block_size
+    for {set lock [expr {$::baseport + -$::baseport % $block_size}]} {$lock + $block_size <= 65536} {incr lock $block_size} {
+        if {[catch { socket -server port::refuse -myaddr 127.0.0.1 $lock }]} continue
+        return [lmap _ [lrepeat [expr {$block_size - 1}] {}] { incr lock }]
     }
-    error "no free port between $base and [expr {$base + $count - 1}]"
+    error "all blocks of ports from $::baseport on are claimed"
 }
 
-proc find_available_port {base count} { port::take $base $count }
+# Programs that claim nothing may still occupy a port, or the one that a cluster node derives from it for its bus.
+proc port::is_usable {number} { expr {[is_free $number] && ($number > 55535 || [is_free [expr {$number + 10000}]])} }
+
+# Returns a port of this process's own. Ports are reused only after --portcount of them have been given out.
+proc port::take {} {
+    variable unused
+    variable used
+    if {![llength $unused] && [llength $used] >= $::portcount} { lassign [list $used {}] unused used }
+    while 1 {
+        if {![llength $unused]} { set unused [claim_block] }
+        lappend used [lpop unused]
+        if {[is_usable [lindex $used end]]} { return [lindex $used end] }
+    }
+}
+
+# The range is ignored, because only a claimed port is safe.
+proc find_available_port {base count} { port::take }
 
 # ---- folders
 
@@ -159,13 +170,11 @@ namespace eval folder {
     variable next 0
 }
 
-# A folder of this worker's own, below ::work_folder, which the runner removes.
-proc tmpdir {name} {
-    set path [file join $::work_folder $name.[pid].[incr folder::next]]
-    file mkdir $path
+# A new, empty folder. Each unit has a work folder of its own, in which these sort by age.
+proc tmpdir {purpose} {
+    file mkdir [set path [format %s/%03d-%s $::work_folder [incr folder::next] $purpose]]
     return $path
 }
 
-proc tmpfile {name} {
-    file join $::work_folder $name.[pid].[incr folder::next]
-}
+# A path with this file name at which nothing exists yet.
+proc tmpfile {name} { return [tmpdir file]/$name }

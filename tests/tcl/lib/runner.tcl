@@ -116,7 +116,6 @@ proc runner::probe {} {
         if {[catch { redis $::host $::port } client]} { error "no server answers at $::host:$::port" }
     } else {
         set ::start_folder $::work_folder
-        set port::base [expr {$::baseport + $::clients * $::portcount}]
         if {[catch { start_server {config minimal.conf} } server]} {
             if {$::engine eq "io_uring" && [string match -nocase "*io_uring*" $server]} {
                 puts "\[skip\]: engine io_uring: this machine refuses it\n$server"
@@ -176,7 +175,6 @@ proc runner::start_worker {next slot} {
     variable job
     variable running
     set packed [settings::pack]
-    lappend packed baseport [expr {$::baseport + $slot * $::portcount}]
     set words [list {*}[process::prefix] [info nameofexecutable] [file join $::tcl_folder run] --worker $packed $next]
     set channel [open "|[list {*}$words < /dev/null 2>@1]" r]
     fconfigure $channel -blocking 0 -encoding utf-8 -translation lf

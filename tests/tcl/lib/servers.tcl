@@ -16,9 +16,7 @@
 # A server fails its unit when it is gone without having been told to, does not end within ten seconds, prints anything
 # of a sanitizer, or leaves a crash report. A body that makes it die on purpose says so with server_may_die.
 
-namespace eval server {
-    variable next 0
-}
+namespace eval server {}
 set ::servers {}
 
 # ---- configuration
@@ -141,36 +139,6 @@ proc server::parse_options {options} {
     return $parsed
 }
 
-proc server::create {options} {
-    set folder [tmpdir server]
-    set config [read_config [file join $::asset_folder [dict get $options config]]]
-    # a Unix socket's path may have 107 bytes: it lies in a folder with a short name
-    set socket_path [file join $::work_folder [pid].[incr server::next].sock]
-    dict set config dir $folder
-    dict set config unixsocket $socket_path
-    dict for {name value} [dict get $options overrides] { dict set config [string tolower $name] $value }
-    foreach name [dict get $options omit] { dict unset config $name }
-    set chosen [dict exists [dict get $options overrides] port]
-    for {set attempt 1} {1} {incr attempt} {
-        if {!$chosen} { dict set config port [port::take] }
-        set server [dict create host 127.0.0.1 port [dict get $config port] pport [dict get $config port] \
-            config $config config_file [file join $folder redis.conf] folder $folder \
-            stdout [file join $folder stdout] stderr [file join $folder stderr] unixsocket $socket_path \
-            args [dict get $options args] keep_persistence [dict get $options keep_persistence] \
-            may_die 0 overrides [dict get $options overrides]]
-        write_config [dict get $server config_file] $config
-        close [open [dict get $server stdout] a]
-        close [open [dict get $server stderr] a]
-        dict set server pid [spawn $server]
-        if {[wait_answering $server]} { return $server }
-        process::end [dict get $server pid]
-        if {$chosen || $attempt >= 5 || ![port_was_taken $server]} {
-            error "the server did not start: [join [command_words $server]]\n[last_words $server]"
-        }
-        file delete [dict get $server stdout] [dict get $server stderr]
-    }
-}
-
 # What a server that has ended left behind: a list of complaints.
 proc server::complaints {server} {
     set complaints {}
@@ -232,114 +200,126 @@ proc kill_server {server} {
     server::end $server
 }
 
+# ---- scopes
+#
+# Each entry of ::servers is a scope. It begins blank. A provider (own or borrow) fills in its fields, and defers a cleanup for each
+# thing that it has acquired. So a scope ends in the same way whatever its server is, and however far its setup came.
+
+set server::blank {
+    host 127.0.0.1 client "" config {} config_file "" folder "" unixsocket "" stdout /dev/null stderr /dev/null may_die 0 cleanups {}
+}
+
+# Runs the body in the caller's frame, with a new server at level 0.
+proc server::scope {options body} {
+    lappend ::servers $::server::blank
+    try {
+        [expr {$::external ? "borrow" : "own"}] $options
+        uplevel 1 $body
+    } finally {
+        try { foreach cleanup [srv cleanups] { eval $cleanup } } finally { set ::servers [lreplace $::servers end end] }
+    }
+}
+
+# The script runs when the innermost scope ends, before those that were deferred earlier.
+proc server::defer {script} { set_field 0 cleanups [linsert [srv cleanups] 0 $script] }
+
+proc server::at {level} { lindex $::servers [index $level] }
+
+proc server::describe {args} { lset ::servers end [dict replace [at 0] {*}$args] }
+
+# Lets the innermost server outlive its scope, and returns it.
+proc server::detach {} {
+    describe cleanups {}
+    at 0
+}
+
+proc server::open_client {} {
+    reconnect
+    defer { catch { r close } }
+}
+
+# Provides a new process.
+proc server::own {options} {
+    set home [tmpdir server]
+    describe folder $home config_file $home/redis.conf stdout $home/stdout stderr $home/stderr unixsocket [tmpfile s] \
+        args [dict get $options args]
+    set directives [dict merge \
+        [read_config [file join $::asset_folder [dict get $options config]]] \
+        [dict create dir $home unixsocket [srv unixsocket] port [port::take]] \
+        [concat {*}[lmap {name value} [dict get $options overrides] { list [string tolower $name] $value }]]]
+    describe config [dict remove $directives {*}[dict get $options omit]] \
+        port [dict get $directives port] pport [dict get $directives port]
+    write_config [srv config_file] [srv config]
+    launch 0 wait_answering
+    defer { end [at 0] }
+    mark_logs "unit: $::current_unit"
+    open_client
+}
+
+# Provides the server of --host and --port, emptied. An override that it refuses is ignored.
+proc server::borrow {options} {
+    describe host $::host port $::port pport $::port
+    open_client
+    describe pid [info_field [r info server] process_id]
+    r flushall
+    catch { r function flush }
+    foreach {name value} [dict get $options overrides] {
+        catch { defer [list config_set $name [config_get_set $name $value] mayfail] }
+    }
+}
+
+# Gives a level a new process. The command prefix is_up gets the server, waits for it, and returns whether it came up.
+proc server::launch {level is_up} {
+    set_field $level pid [spawn [at $level]]
+    if {[{*}$is_up [at $level]]} return
+    process::end [srv $level pid]
+    error "the server did not start: [command_words [at $level]]\n[last_words [at $level]]"
+}
+
 proc start_server {options {body ""}} {
     set options [server::parse_options $options]
-    set tags_before $testing::tags
-    set testing::tags [concat $tags_before [testing::tag_words [dict get $options tags]]]
-    set why [testing::denied_block $testing::tags]
-    if {$why ne ""} {
-        testing::tell skip "start_server {tags {[join [dict get $options tags]]}}" 0 $why
-        set testing::tags $tags_before
-        return
-    }
-    if {$::external} {
-        set code [catch { uplevel 1 [list server::run_external $options $body] } result errors]
-        set testing::tags $tags_before
-        if {$code == 0} { return $result }
-        return -options $errors $result
-    }
-    if {[catch { server::create $options } server errors]} {
-        set testing::tags $tags_before
-        return -options $errors $server
-    }
-    if {$body eq ""} {
-        set testing::tags $tags_before
-        dict set server client [server::connect $server]
-        return $server
-    }
-    dict set server client [server::connect $server]
-    lappend ::servers $server
-    server::mark_logs "unit: $::current_unit"
-    set code [catch { uplevel 1 $body } result errors]
-    # restart_server may have changed it
-    set server [lindex $::servers end]
-    set ::servers [lrange $::servers 0 end-1]
-    catch { [dict get $server client] close }
-    server::end $server
-    set testing::tags $tags_before
-    if {$code == 0} { return }
-    return -options $errors $result
+    set script [list server::scope $options [expr {$body eq "" ? "server::detach" : $body}]]
+    set result [uplevel 1 [list tags [dict get $options tags] $script]]
+    if {$body eq ""} { return $result }
 }
 
-# A server that runs already: nothing is started, the data is flushed, overrides come and go by CONFIG SET.
-proc server::run_external {options body} {
-    set server [dict create host $::host port $::port pport $::port pid 0 config {} config_file "" folder "" \
-        stdout /dev/null stderr /dev/null unixsocket "" args {} keep_persistence 1 may_die 1 overrides {}]
-    set client [connect $server]
-    dict set server client $client
-    dict set server pid [info_field [$client info server] process_id]
-    $client flushall
-    catch { $client function flush }
-    if {$body eq ""} { return $server }
-    set saved [dict create]
-    dict for {name value} [dict get $options overrides] {
-        set have [$client config get $name]
-        if {[llength $have] == 2} {
-            dict set saved $name [lindex $have 1]
-            catch { $client config set $name $value }
-        }
-    }
-    lappend ::servers $server
-    set code [catch { uplevel 1 $body } result errors]
-    set server [lindex $::servers end]
-    set ::servers [lrange $::servers 0 end-1]
-    set client [dict get $server client]
-    dict for {name value} $saved { catch { $client config set $name $value } }
-    catch { $client close }
-    if {$code == 0} { return }
-    return -options $errors $result
+# ---- restarts
+
+# Takes a level's process away, but leaves its scope open.
+proc server::retire {level shutdown_flag} {
+    if {$shutdown_flag ne "sigterm"} { catch { r $level shutdown $shutdown_flag } }
+    if {![process::end [srv $level pid]]} { fail "the server did not end within 10 s of SIGTERM" }
 }
 
-# restart_server level wait_ready rotate_logs ?reconnect? ?how?
-#
-# Ends the level's server (by SIGTERM, or by how, another signal's name) and starts it with the same config file, which
-# CONFIG REWRITE may have changed meanwhile. With wait_ready, its data is loaded when this answers.
-proc restart_server {level wait_ready rotate_logs {reconnect 1} {how sigterm}} {
-    set at [server::index $level]
-    set server [lindex $::servers $at]
+# The end of the scope sees only the current logs, so these are judged now.
+proc server::archive_logs {level} {
+    assert_equal {} [complaints [at $level]] "the logs before the restart"
+    file rename [srv $level stdout] [srv $level stderr] [tmpdir logs]
+}
+
+# Waits for a server that may have no TCP listener. Its process id tells its log lines from those of its predecessors.
+proc server::wait_logging {server} {
     set pid [dict get $server pid]
-    if {$how eq "sigterm"} {
-        if {![process::end $pid]} { fail "the server did not end within 10 s of SIGTERM" }
-    } else {
-        process::signal $pid [string map {sig ""} $how]
-        process::wait_gone $pid 10000
-        process::forget $pid
-    }
-    foreach complaint [server::complaints $server] { fail $complaint }
-    if {$rotate_logs} {
-        set stamp [clock milliseconds]
-        file rename [dict get $server stdout] [dict get $server stdout].$stamp
-        file rename [dict get $server stderr] [dict get $server stderr].$stamp
-    }
-    close [open [dict get $server stdout] a]
-    close [open [dict get $server stderr] a]
-    set from [llength [server::log_lines [dict get $server stdout]]]
-    dict set server pid [server::spawn $server]
-    lset ::servers $at $server
-    if {$wait_ready} {
-        if {![server::wait_answering $server]} {
-            fail "the server did not start again\n[server::last_words $server]"
-        }
-    } else {
-        wait_for_condition 1000 10 {
-            [regexp {Server initialized|Ready to accept} [server::log_lines [dict get $server stdout] $from]]
-            || ![process::alive [dict get $server pid]]
-        } else { fail "the server did not start again" }
-    }
-    if {$reconnect} {
-        reconnect $level
-        if {$wait_ready} { wait_done_loading [srv $level client] }
-    }
+    wait_for_condition 3000 10 {
+        ![process::alive $pid] || [count_message_lines [dict get $server stdout] "^$pid:.*Ready to accept"]
+    } else { process::end $pid }
+    process::alive $pid
+}
+
+# Replaces a level's process by one with the same config file, folder and port.
+#
+#   loaded          return only when the data is loaded
+#   fresh_logs      begin with empty logs
+#   reachable       false if the new process will not listen on its port; the level then gets no new client
+#   shutdown_flag   stop the old process by SHUTDOWN with this flag
+proc restart_server {level loaded fresh_logs {reachable 1} {shutdown_flag sigterm}} {
+    if {$::external} { error "an external server cannot be restarted: tag the test external:skip" }
+    server::retire $level $shutdown_flag
+    if {$fresh_logs} { server::archive_logs $level }
+    if {!$reachable} { return [server::launch $level wait_logging] }
+    server::launch $level wait_answering
+    reconnect $level
+    if {$loaded} { wait_done_loading [srv $level client] }
 }
 
 # ---- reaching servers
@@ -476,14 +456,4 @@ proc wait_for_log_messages {level patterns from tries pause_ms} {
         after $pause_ms
     }
     fail "no line like [join $patterns { or }] came into the log"
-}
-
-proc crashlog_from_file {path} {
-    set lines {}
-    set inside 0
-    foreach line [server::log_lines $path] {
-        if {[string match "*BUG REPORT START*" $line]} { set inside 1 }
-        if {$inside} { lappend lines $line }
-    }
-    return [join $lines \n]
 }

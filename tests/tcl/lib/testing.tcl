@@ -187,13 +187,16 @@ proc assertion_failed {text detail} {
     error "assertion:$text"
 }
 
-# The message shows the values of the condition's variables.
-proc assert_untrue {condition} {
-    catch { uplevel 1 [list subst -nocommands $condition] } values
-    assertion_failed "Expected condition '$condition' to be true" [testing::short $values]
+# Reports a false condition with the caller's variables that it names. No part of the condition is evaluated again.
+proc assertion_false {condition} {
+    set bindings [lmap {- name} [regexp -all -inline {\$((?:\w|::)+(?:\(\w+\))?)} $condition] {
+        if {[catch { uplevel 1 [list set $name] } value]} continue
+        string cat $name " is '" [testing::short $value] '
+    }]
+    assertion_failed "The condition {$condition} is false" [join [lsort -unique $bindings] ", "]
 }
 
-proc assert {condition} { uplevel 1 [list if $condition {} else [list assert_untrue $condition]] }
+proc assert {condition} { uplevel 1 [list if $condition {} else [list assertion_false $condition]] }
 
 proc assert_equal {expected value {detail ""}} {
     if {$expected ne $value} {

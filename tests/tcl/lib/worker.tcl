@@ -56,10 +56,7 @@ proc worker::run_unit {path} {
 proc worker::main {packed job} {
     settings::unpack $packed
     lassign $job ::current_unit path number
-    set port::base $::baseport
-    set port::count $::portcount
-    # a different place in the range each time, so that ports just closed rest
-    set port::last [expr {$::baseport + ($number * 37) % $::portcount}]
+    append ::work_folder /unit$number
     expr {srand($::seed + $number)}
     # a reply that does not come is told by its own test, before the unit is given up
     set resp::reply_timeout_ms [expr {min(60000, $::idle_limit_s * 500)}]

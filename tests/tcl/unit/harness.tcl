@@ -22,6 +22,8 @@ start_server {tags {harness}} {
         assert_match "*match*" [said_by { assert_match a* b }]
         assert_match "*not to match*" [said_by { assert_no_match a* ab }]
         assert_match "*1 == 2*" [said_by { assert {1 == 2} }]
+        set two 2
+        assert_match "*two is '2'*" [said_by { assert {$two == 1} }]
         assert_match "*less*" [said_by { assert_lessthan 2 2 }]
         assert_match "*at most*" [said_by { assert_lessthan_equal 3 2 }]
         assert_match "*more*" [said_by { assert_morethan 2 2 }]
@@ -228,6 +230,37 @@ start_server {tags {harness external:skip}} {
         close $listener
         port::is_free $number
     } {1}
+
+    test "Another run gets none of our ports, even if they are idle" {
+        set ours [lmap _ [lrepeat 30 {}] { port::take }]
+        write_bytes [set unit [tmpfile ports.tcl]] {test ports { puts "ports: [lmap _ [lrepeat 60 {}] { port::take }]" }}
+        set output [exec $::tcl_folder/run --port [srv port] --baseport $::baseport $unit]
+        regexp -line {^ports: (.*)} $output -> theirs
+        llength [lsort -unique [concat $ours $theirs]]
+    } {90}
+
+    test "A server that does not start leaves no level behind" {
+        set before $::servers
+        assert_error "the server did not start*pineapple*" { start_server {overrides {pineapple 1}} { fail "it ran" } }
+        assert_equal $before $::servers
+    }
+
+    test "A restart can use SHUTDOWN, empty the logs, and do without a connection" {
+        start_server {} {
+            r set k v
+            restart_server 0 true true true save
+            assert_equal {v 1} [list [r get k] [count_log_message 0 "Server initialized"]]
+            restart_server 0 false false false
+            assert_equal 2 [count_log_message 0 "Server initialized"]
+        }
+    }
+
+    test "Lists are shuffled and shortened" {
+        set words {{a b} c* cd e}
+        assert_equal $words [lsort [lshuffle $words]]
+        lremove words c*
+        list [lpop words] $words
+    } {{a b} {cd e}}
 
     test "csvdump sorts and quotes the data of all databases, and keeps the selected one" {
         r flushall
