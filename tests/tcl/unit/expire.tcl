@@ -258,5 +258,5 @@ start_server {tags {expire torc}} {
         wait_for_condition 40 50 { [r dbsize] == 0 } else { fail "[r dbsize] keys are left" }
         assert_equal 100000 [s expired_keys]
         $rd close
-    } {} {timing}
+    } {0} {timing}
 }

@@ -177,7 +177,7 @@ start_server {tags {migrate external:skip torc} overrides {save ""}} {
             assert_error "IOERR error or timeout reading to target instance" {r migrate $host $port key 0 200}
             assert_equal value [r get key]
             $target client unpause
-        } {} {timing}
+        } {OK} {timing}
 
     test "MIGRATE: a kept connection that the other side closed is replaced" {
         $target flushall
