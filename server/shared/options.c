@@ -1,5 +1,6 @@
 /* An option is shared unless its flags or the list below say otherwise. */
 #include "server/shared/options.h"
+#include "common/conf/conf_types.h"
 #include "common/kernels/glob.h"
 
 static const char *const of_process[] = {
@@ -22,6 +23,14 @@ static const char *const of_process[] = {
     "tls-*",
     "unixsocket*",
     "view-*",
+    /* Release 0.4.0 could not apply these, which would stop a rollback. */
+    "bitmap-default-roaring",
+    "cluster-bus-port-protected-mode",
+    "json-auto-create-deep-paths",
+    "json-legacy-rdb-depth-limit",
+    "off-cpu-tracking",
+    "rdb-reader",
+    "stream-stats",
 };
 
 /* A test compares this list with the options of that release. */
@@ -54,7 +63,8 @@ bool option_is_recent(const char *name) {
 
 enum option_scope option_scope_of(const struct conf_option *option) {
     const char *name = option->name;
-    if (option->flags & (CONF_IMMUTABLE | CONF_PROTECTED) || option->kind == CONF_LINE)
+    if (option->flags & (CONF_IMMUTABLE | CONF_PROTECTED) || option->kind == CONF_LINE ||
+        option->apply == conf_only_at_start)
         return OPTION_OF_PROCESS;
     if (is_listed(name, of_process, CONF_COUNT(of_process))) return OPTION_OF_PROCESS;
     return option->flags & CONF_SENSITIVE || strcmp(name, "sentinel-user") == 0 ? OPTION_LOGIN

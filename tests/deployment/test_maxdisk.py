@@ -219,6 +219,16 @@ def test_no_shared_option_that_the_last_release_lacks_hinders_a_rollback(sandbox
             assert client.config_get(*wanted) == (wanted if programs is current else {"maxmemory-samples": "7"})
 
 
+def test_no_option_that_release_0_4_lacks_is_shared(sandbox, latest_release):
+    known = sandbox.server(program=latest_release / "torc-server").client().config_get("*")
+    _, machine = start(sandbox, replicas=1)
+    server = machine.client(infos(machine)[0]["tcp_port"])
+    options = {name: value for name, value in server.config_get("*").items() if name not in known or name == "maxmemory-samples"}
+    shared = [name for name, value in options.items() if succeeds(server.execute_command, "GUARD", "SHARE", "CONFIG", "SET", name, value)]
+    assert shared == ["maxmemory-samples"]
+    assert machine.client().config_set("rdb-reader", "newer")
+
+
 def test_servers_of_the_last_release_must_be_upgraded_first(sandbox, released):
     current = sandbox.build
     install(sandbox, released)
