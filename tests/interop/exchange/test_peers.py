@@ -42,7 +42,7 @@ def test_replicas_of_all_kinds_follow_torc(sandbox, redis8, valkey):
     connection = fill(primary)
     replicas = [sandbox.server("--replicaof", primary.host, primary.port, program=program)
                 for program in (valkey.server, redis8.server, None)]
-    wait_until(lambda: replicas[2].follows(primary), "the first full sync ends")
+    wait_until(lambda: any(replica.follows(primary) for replica in replicas), "the first full sync ends")
     connection.run("CONFIG", "SET", "repl-diskless-sync-delay", 0)
     wait_until_same(primary, *replicas)
     run_all(connection, LATER)
