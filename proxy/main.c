@@ -24,7 +24,7 @@
 
 static const char usage[] =
     "Usage: torc-proxy [/path/to/proxy.conf] [options] [-]\n"
-    "       torc-proxy - (read config from stdin)\n"
+    "       torc-proxy - (takes the configuration from standard input)\n"
     "       torc-proxy /path/to/nutcracker.yml [options]\n"
     "       torc-proxy /path/to/proxy.conf --plan /path/to/new.conf\n"
     "       torc-proxy /path/to/proxy.conf --check (report errors in the file, and exit)\n"

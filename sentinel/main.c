@@ -18,7 +18,7 @@
 
 static const char usage[] =
     "Usage: torc-sentinel [/path/to/sentinel.conf] [options] [-]\n"
-    "       torc-sentinel - (read config from stdin)\n"
+    "       torc-sentinel - (takes the configuration from standard input)\n"
     "       torc-sentinel /path/to/sentinel.conf --check (report errors in the file, and exit)\n"
     "       torc-sentinel -v or --version\n"
     "       torc-sentinel -h or --help\n"

@@ -22,21 +22,21 @@
 
 #define CRASH_REPORT_MS 10000
 
-static const char usage[] =
-    "Usage: torc-server [FILE] [--NAME VALUE]... [-] [--check]\n"
-    "\n"
-    "Runs one Torc server. Every argument is optional.\n"
-    "\n"
-    "  FILE            a configuration file; one written for redis-server works too\n"
-    "  --NAME VALUE    sets an option, and overrides FILE\n"
-    "  -               takes more configuration from standard input\n"
-    "  --check         reports errors in the configuration, and exits\n"
-    "  -v, --version   prints the version\n"
-    "  -h, --help      prints this text\n"
-    "\n"
-    "The redis.conf that comes with Torc describes each option. For example, this starts a cache:\n"
-    "\n"
-    "  torc-server --maxmemory 2gb --maxmemory-policy allkeys-lru\n";
+static const char usage[] = "Usage: torc-server [FILE] [--NAME VALUE]... [-] [--check]\n"
+                            "\n"
+                            "Runs one Torc server. Every argument is optional.\n"
+                            "\n"
+                            "  FILE            a configuration file; one written for redis-server works too\n"
+                            "  --NAME VALUE    sets an option, and overrides FILE\n"
+                            "  -               takes more configuration from standard input\n"
+                            "  --check         reports errors in the configuration, and exits\n"
+                            "  -v, --version   prints the version\n"
+                            "  -h, --help      prints this text\n"
+                            "\n"
+                            "The redis.conf that comes with Torc describes each option.\n"
+                            "\n"
+                            "Examples:\n"
+                            "  torc-server --maxmemory 2gb --maxmemory-policy allkeys-lru\n";
 
 /* The word asks for a sentinel, unless it is the option of one ("--sentinel monitor …"). */
 static bool asks_for_sentinel(int argc, char **argv, int at) {
