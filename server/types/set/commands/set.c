@@ -92,16 +92,20 @@ static void cmd_scard(struct call *call) {
     resp_int(call->reply, e ? (int64_t)set_count(e) : 0);
 }
 
-static void cmd_sismember(struct call *call) {
-    bool tells_absence = call->argc > 3;
-    if (command_has_surplus(call->spec, call->argv, call->argc)) {
-        call_fail_arity(call);
-        return;
-    }
+static __attribute__((noinline)) void sismember_xx(struct call *call) {
     const struct entry *e;
-    if (!key_read_typed(call, 1, VALUE_SET, &e)) return;
+    if (command_has_surplus(call->spec, call->argv, call->argc))
+        call_fail_arity(call);
+    else if (key_read_typed(call, 1, VALUE_SET, &e))
+        resp_int(call->reply, e ? set_has(e, call->argv[2]) : -1);
+}
 
-    resp_int(call->reply, e ? set_has(e, call->argv[2]) : tells_absence ? -1 : 0);
+static void cmd_sismember(struct call *call) {
+    const struct entry *e;
+    if (unlikely(call->argc > 3))
+        sismember_xx(call);
+    else if (key_read_typed(call, 1, VALUE_SET, &e))
+        resp_int(call->reply, e && set_has(e, call->argv[2]));
 }
 
 static void cmd_smismember(struct call *call) {
