@@ -10,11 +10,10 @@
  *
  * It never changes a record that exists; `apply` does. */
 #include "common/base/num.h"
-#include "common/metrics/info_text.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/up_create.h"
 #include "ctl/commands/up_passwords.h"
-#include "ctl/commands/up_report.h"
+#include "ctl/commands/up_wait.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/all_cores.h"
 #include "ctl/deployment/children.h"
@@ -28,53 +27,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define REACH_MS       1000
-#define POLL_MS_MAX    2000
-#define OTHERS_WAIT_MS 10000 /* for other machines, unless the command stays in the foreground */
-#define SERVE_WAIT_MS  60000 /* for a deployment whose processes all answer */
-#define SETTLE_MS      5000  /* for problems to pass that do not keep clients out */
-
-enum step { STEP_FAILED, STEP_DONE, STEP_WAITS_FOR_OTHERS, STEP_WAITS };
-
-struct up {
-    struct ctl *c;
-    struct machine machine;
-    struct layout first;  /* without a record */
-    struct layout layout; /* with the last record that is known */
-    struct existence found;
-    struct history history;    /* of the record that was found */
-    uint64_t followed_version; /* of a majority's record to which the processes were adjusted, or 0 */
-    struct buf note;           /* the path of a note that the deployment has existed; empty: none */
-    struct buf waits_for;      /* what the last step has waited for, as a sentence */
-    bool has_started;          /* the processes of `layout` */
-    bool is_last_step;         /* before the timeout */
-    bool leaves_creation;      /* its last settings have failed, and are left to `apply` */
-    bool is_all_cores, is_lost, resets_passwords;
-    int64_t began_ms, serving_since_us;
-    int64_t deadline_us; /* of --timeout, or 0 */
-};
-
-static int64_t now_ms(const struct up *u) {
-    return io_now_us(u->c->link.io) / 1000;
-}
-
-/* Says what it waits for, whenever that changes. */
-__attribute__((format(printf, 3, 4))) static enum step waits(struct up *u, enum step step, const char *format,
-                                                             ...) {
-    struct buf text = {0};
-    va_list args;
-    va_start(args, format);
-    buf_vprintf(&text, format, args);
-    va_end(args);
-    if (!slice_eq(buf_slice(&text), buf_slice(&u->waits_for))) ctl_say(u->c, "%s\n", buf_cstr(&text));
-    buf_deinit(&u->waits_for);
-    u->waits_for = text;
-    return step;
-}
-
-static enum step wait_for_missing(struct up *u) {
-    return waits(u, STEP_WAITS_FOR_OTHERS, "Waiting for %s.", buf_cstr(&u->found.missing));
-}
+#define REACH_MS 1000
 
 static bool compute(struct up *u, struct layout *l, const struct record *r) {
     layout_deinit(l);
@@ -130,68 +83,6 @@ static void introduce_to_record(struct up *u) {
 
 /* --- a deployment that runs --- */
 
-static const struct layout_process *own_proxy(const struct up *u) {
-    LAYOUT_FOR(p, &u->layout) {
-        if (p->kind == PROCESS_PROXY && !p->is_by_hand && machine_has(&u->machine, p)) return p;
-    }
-    return NULL;
-}
-
-/* A proxy that rejects the file's password has been running since before that was changed. */
-static bool proxy_serves(struct up *u) {
-    struct ctl_link link;
-    if (own_proxy(u) == NULL) return true;
-    ctl_link_init_like(&link, &u->c->link);
-    link.login = (struct resp_credentials){.password = deployment_password(u->c->deployment, PROCESS_PROXY)};
-    bool serves =
-        ctl_link_reach(&link, machine_address(&u->machine, own_proxy(u)).text, REACH_MS)
-            ? info_text_is(ctl_reply_bytes(ctl_command(&link, "INFO", "shards", NULL)), "proxy_state", "ok")
-            : link.login_rejected;
-    ctl_link_deinit(&link);
-    return serves;
-}
-
-/* Some findings need the operator, also while other machines are missing. */
-static enum step wait_for_shards(struct up *u) {
-    const struct findings *found = &u->found.view.findings;
-    struct buf text = {0};
-    if (!u->is_last_step && now_ms(u) < u->began_ms + SETTLE_MS)
-        return u->found.missing.len ? wait_for_missing(u) : STEP_WAITS;
-    if (u->found.missing.len) buf_printf(&text, "Waiting for %s.", buf_cstr(&u->found.missing));
-    for (const struct finding *f = found->all; f < found->all + found->count; f++)
-        if (f->kind == FINDING_NOT_SERVING)
-            buf_printf(&text, "%sWaiting: %s\n  %s", text.len ? "\n" : "", f->text, f->fix);
-    enum step step =
-        waits(u, u->found.missing.len ? STEP_WAITS_FOR_OTHERS : STEP_WAITS, "%s", buf_cstr(&text));
-    buf_deinit(&text);
-    return step;
-}
-
-static enum step await_service(struct up *u) {
-    struct view *v = &u->found.view;
-    if (!ctl_link_reach(&u->c->link, u->found.sentinel.text, REACH_MS) || !view_check(v, &u->c->link))
-        return waits(u, STEP_WAITS, "Waiting for the sentinel at %s: %s", u->found.sentinel.text,
-                     u->c->link.why);
-    if (findings_first(&v->findings, FINDING_NOT_SERVING)) return wait_for_shards(u);
-    if (!proxy_serves(u))
-        return now_ms(u) < u->began_ms + SETTLE_MS
-                   ? STEP_WAITS
-                   : waits(u, STEP_WAITS, "Waiting for the proxy to reach all shards.");
-    if (u->serving_since_us == 0) u->serving_since_us = io_now_us(u->c->link.io);
-    bool may_wait = !u->is_last_step && now_ms(u) < u->serving_since_us / 1000 + SETTLE_MS;
-    if (may_wait && u->c->deployment->replicas && findings_are_acute(&v->findings) &&
-        u->found.missing.len == 0)
-        return STEP_WAITS;
-    struct up_report report = {.machine = &u->machine,
-                               .view = v,
-                               .proxy = own_proxy(u),
-                               .is_all_cores = u->is_all_cores,
-                               .is_first_start = u->note.len == 0,
-                               .may_wait = may_wait,
-                               .deadline_us = u->deadline_us};
-    return up_report(&report) ? STEP_DONE : STEP_WAITS;
-}
-
 static enum step follow_record(struct up *u) {
     const struct view *v = &u->found.view;
     struct machine *m = &u->machine;
@@ -212,13 +103,13 @@ static enum step follow_record(struct up *u) {
     }
     const struct layout_process *moved = relocate_announce(m, &u->layout);
     if (moved && u->found.has_majority)
-        return waits(u, STEP_WAITS, "Waiting for the sentinels to record the new addresses on %s.",
-                     moved->host);
+        return up_waits(u, STEP_WAITS, "Waiting for the sentinels to record the new addresses on %s.",
+                        moved->host);
     introduce_to_record(u);
-    if (u->found.has_majority) return await_service(u);
+    if (u->found.has_majority) return up_await_service(u);
     if (u->found.missing.len == 0)
-        return waits(u, STEP_WAITS, "Waiting for the sentinels to find each other.");
-    return wait_for_missing(u);
+        return up_waits(u, STEP_WAITS, "Waiting for the sentinels to find each other.");
+    return up_wait_for_missing(u);
 }
 
 /* --- a deployment that does not run --- */
@@ -226,18 +117,19 @@ static enum step follow_record(struct up *u) {
 static enum step await_rebuild(struct up *u) {
     if (!start_once(u)) return STEP_FAILED;
     introduce_sentinels(u, u->found.group, u->found.witness.text, u->c->deployment->sentinels / 2 + 1);
-    if (u->found.missing.len) return wait_for_missing(u);
-    return waits(u, STEP_WAITS, "Waiting for the sentinels to get the record from the servers.");
+    if (u->found.missing.len) return up_wait_for_missing(u);
+    return up_waits(u, STEP_WAITS, "Waiting for the sentinels to get the record from the servers.");
 }
 
 static enum step refuse_creation(struct up *u) {
     u->is_lost = true;
-    waits(u, STEP_WAITS_FOR_OTHERS,
-          "This deployment has existed, as %s shows, but no process that answers has its record. Start the "
-          "other machines, or bring back the folder %s. Only if all data is lost, run 'torc-ctl up --new' on "
-          "each "
-          "machine, and restore a backup.",
-          buf_cstr(&u->note), u->machine.folder);
+    up_waits(
+        u, STEP_WAITS_FOR_OTHERS,
+        "This deployment has existed, as %s shows, but no process that answers has its record. Start the "
+        "other machines, or bring back the folder %s. Only if all data is lost, run 'torc-ctl up --new' on "
+        "each "
+        "machine, and restore a backup.",
+        buf_cstr(&u->note), u->machine.folder);
     if (u->c->deployment->machine_count > 1) return STEP_WAITS_FOR_OTHERS;
     ctl_error(u->c, "the deployment is not created a second time");
     return STEP_FAILED;
@@ -245,7 +137,7 @@ static enum step refuse_creation(struct up *u) {
 
 static enum step create_when_complete(struct up *u) {
     if (!u->has_started) return start_once(u) ? STEP_WAITS : STEP_FAILED;
-    if (u->found.missing.len) return wait_for_missing(u);
+    if (u->found.missing.len) return up_wait_for_missing(u);
     return up_create(&u->machine, &u->first) ? STEP_WAITS : STEP_FAILED;
 }
 
@@ -275,7 +167,7 @@ static enum step take_step(struct up *u) {
     if (!up_passwords_follow(m, &u->layout, &u->found, u->resets_passwords)) return STEP_FAILED;
     if (may_create(u)) {
         if (has_trace && up_is_being_created(m, &u->first))
-            return waits(u, STEP_WAITS, "Another machine is creating the deployment.");
+            return up_waits(u, STEP_WAITS, "Another machine is creating the deployment.");
         if (!has_trace || existence_is_unfinished(&u->found, m->deployment, &u->first))
             return create_when_complete(u);
         if (has_record && !u->leaves_creation && up_was_creating(m, &u->found.view.record))
@@ -283,37 +175,7 @@ static enum step take_step(struct up *u) {
     }
     if (has_trace) return has_record ? follow_record(u) : await_rebuild(u);
     if (u->note.len) return refuse_creation(u);
-    return waits(u, STEP_WAITS_FOR_OTHERS, "Waiting for a sentinel that has the deployment's record.");
-}
-
-/* `timeout_ms` 0: none was given. */
-static int step_until_done(struct up *u, int64_t timeout_ms, bool stays) {
-    struct ctl *c = u->c;
-    u->began_ms = now_ms(u);
-    u->deadline_us = timeout_ms ? (u->began_ms + timeout_ms) * 1000 : 0;
-    CTL_WAIT(w, &c->link, CTL_WAIT_FOREVER) {
-        u->is_last_step = timeout_ms ? w.waited_ms >= timeout_ms : !stays && w.waited_ms >= SERVE_WAIT_MS;
-        enum step step = take_step(u);
-        if (step == STEP_DONE) break;
-        if (step == STEP_FAILED) return ctl_fail("up", c->error);
-        if (step != STEP_WAITS_FOR_OTHERS) ctl_wait_progress(&w);
-        bool leaves = timeout_ms == 0 && !stays;
-        if (leaves && w.stalled_ms >= OTHERS_WAIT_MS) {
-            if (u->is_lost) return ctl_fail("up", "the deployment is not created a second time");
-            return ctl_done(
-                c, "This machine's processes run. Clients are served once 'torc-ctl up' has run on the "
-                   "other machines too.");
-        }
-        if (u->is_last_step && (!leaves || step == STEP_WAITS))
-            return ctl_fail(
-                "up", stays
-                          ? "clients are not served in time"
-                          : "clients are not served yet. The processes keep running; see 'torc-ctl status'");
-        /* Machines that have met at the lock must not meet there again. */
-        ctl_sleep(&c->link,
-                  (int64_t)(u->machine.index + 1) % 8 * 10 + num_clamp(w.waited_ms / 20, 0, POLL_MS_MAX));
-    }
-    return 0;
+    return up_waits(u, STEP_WAITS_FOR_OTHERS, "Waiting for a sentinel that has the deployment's record.");
 }
 
 /* --- the commands --- */
@@ -405,7 +267,7 @@ static int run_up(struct up *u, const struct up_options *options, int64_t timeou
         !relocate_prepare(m, &u->layout, &u->history) || !read_folder(u, options->is_new) ||
         !up_passwords_prepare(m, &u->layout, u->resets_passwords) || !machine_resume(m, &u->layout))
         return ctl_fail("up", u->c->error);
-    return step_until_done(u, timeout_ms, stays);
+    return up_step_until_done(u, take_step, timeout_ms, stays);
 }
 
 int ctl_up(struct ctl *c, int count, char **words) {
