@@ -155,6 +155,7 @@ BUILD_SIMS = build("sims", "debug", "sim-programs")
 BUILD_RELEASE = build("release", "release", "programs build/release/differential")
 FUZZ_OBJECTS = " ".join("build/fuzz/obj/%so" % path[:-1] for path in sorted(glob.glob("tests/fuzz/*.c", root_dir=ROOT)))
 BUILD_RELEASED = computes("build-released", "utils/build-released", timeout_s=HOUR, cores=CORES)
+BUILD_LATEST_RELEASE = computes("build-latest-release", "utils/build-released --latest", timeout_s=HOUR, cores=CORES)
 BUILD_NPM = Step("build-npm", Kind.WAITS, 600, "tests/interop/run --install")
 BUILD_PEERS = Step("build-peers", Kind.WAITS, 600, "deps/peers")
 
@@ -217,7 +218,7 @@ TEST_FULL = seeded(SEED, [
     build("planted", "debug", "build/debug/torc-server-planted", PROGRAMS),
     BUILD_RELEASE,
     BUILD_RELEASED,
-    computes("build-latest-release", "utils/build-released --latest", timeout_s=HOUR, cores=CORES),
+    BUILD_LATEST_RELEASE,
     build("asan", "asan", "programs"),
     BUILD_UNITS,
     BUILD_SIMS,
@@ -270,13 +271,14 @@ SOAK = [
     BUILD_NPM,
     BUILD_PEERS,
     BUILD_RELEASED,
+    BUILD_LATEST_RELEASE,
     computes("build-first-release", "utils/build-released --first", timeout_s=HOUR, cores=CORES),
     computes("build-second-release", "utils/build-released --second", timeout_s=HOUR, cores=CORES),
     BUILD_PROGRAMS,
     build("asan", "asan", "unit-programs sim-programs programs"),
     BUILD_SIMS,
     alone("marked", "pytest-3 tests -m soak --ignore tests/laws --ignore tests/levels --ignore tests/package",
-          RELEASE + PEERS + RELEASED + ("build-first-release", "build-second-release"), 2 * HOUR),
+          RELEASE + PEERS + RELEASED + ("build-first-release", "build-second-release", "build-latest-release"), 3 * HOUR),
     *(replace(step, name="release-" + step.name, command=step.command.replace("build/debug", "build/release"),
               needs=RELEASE + NPM + PEERS) for step in pytest_files()
       if PROGRAMS[0] in step.needs and not step.name.startswith(("matrix", "laws", "levels"))),
