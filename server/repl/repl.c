@@ -299,6 +299,14 @@ static void replaced(void *owner) {
     r->verify.result = VERIFY_NONE;
     repl_update_role(r);
     aof_begin_anew(r->parts.aof);
+    r->owed_snapshot = r->parts.persist->begun + 1;
+    if (!r->parts.aof->conf.appendonly) persist_save_soon(r->parts.persist);
+}
+
+bool repl_sync_is_stored(const struct repl *r) {
+    const struct persist *p = r->parts.persist;
+    if (r->parts.aof->conf.appendonly) return r->parts.aof->new_base == BASE_NOT_OWED;
+    return p->conf.save.count == 0 || p->saved >= r->owed_snapshot;
 }
 
 /* Finds the stream offset that is on the disk. Journal positions and stream offsets grow together, so one

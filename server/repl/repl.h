@@ -71,6 +71,7 @@ struct repl {
     int64_t pinged_us;
     uint64_t durable_position, durable_offset; /* pairs of journal position and stream offset */
     uint64_t marked_position, marked_offset;
+    uint64_t owed_snapshot; /* the number of the first snapshot that has the latest full sync */
 };
 
 /* Before the options are loaded; `r` is zeroed. */
@@ -92,6 +93,8 @@ void repl_deinit(struct repl *r);
 static inline bool repl_is_replica(const struct repl *r) {
     return r->uplink.state != UPLINK_NONE;
 }
+/* Whether a restart would find the latest full sync or catch-up. Also true without persistence. */
+bool repl_sync_is_stored(const struct repl *r);
 /* Replicates from host:port, or becomes a primary if `host` is NULL, as REPLICAOF does. */
 void repl_set_primary(struct repl *r, const char *host, int port, bool by_operator);
 
