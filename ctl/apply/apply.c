@@ -144,6 +144,7 @@ static enum history_result store_history(struct apply *a, bool is_applied) {
     buf_append_slice(&known, buf_slice(&a->history.text));
     CTL_WAIT(w, &a->c->link, CTL_WAIT_BRIEF_MS) {
         a->history.moves |= a->adds_shards;
+        a->history.has_aof_default = a->layout.has_aof_default;
         result = history_store(a->c, &a->history, a->d, a->knows_users ? &a->users : NULL, is_applied);
         if (result != HISTORY_CHANGED || !fetch_record(a)) break;
         bool is_of_creation = known.len == 0 && a->history.files.count == 1 && !a->history.is_unfinished;

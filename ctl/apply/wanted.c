@@ -5,6 +5,7 @@
 #include "common/metrics/info_text.h"
 #include "ctl/apply/certificates.h"
 #include "ctl/apply/program.h"
+#include "ctl/deployment/aof_default.h"
 #include "ctl/deployment/includes.h"
 #include "ctl/deployment/label.h"
 #include "ctl/deployment/render.h"
@@ -39,8 +40,9 @@ static void choose_names(const struct apply *a, const struct layout_process *p, 
     add_name(names, "tls-ca-cert-file");
 }
 
-/* A process that has loaded the included files may still have other values, such as shared ones. */
-static void add_included_names(const struct apply *a, const struct layout_process *p, struct wanted *w) {
+/* A process that has loaded the included files may still have other values, such as shared ones. Returns
+ * whether it has loaded the files that this machine has. */
+static bool add_included_names(const struct apply *a, const struct layout_process *p, struct wanted *w) {
     struct slice label = buf_slice(&w->verdict.label), next = buf_slice(&w->verdict.next_label);
     struct deployment_options all = {0};
     struct local_process local;
@@ -49,12 +51,38 @@ static void add_included_names(const struct apply *a, const struct layout_proces
     bool has_loaded =
         labels_agree(label, buf_slice(&wanted), "include") && labels_agree(label, next, CONF_LABEL_INCLUDED);
     buf_deinit(&wanted);
-    if (p->machine != a->machine.index || !has_loaded) return;
+    if (p->machine != a->machine.index || !has_loaded) return false;
     machine_process(&a->machine, p->kind, p->port, &local);
     includes_expand(a->d, p->kind, local.folder, &all);
     for (unsigned i = 0; i < all.count; i++)
         if (!deployment_derived_from(p->kind, all.all[i].name)) add_name(&w->hidden, all.all[i].name);
     deployment_options_deinit(&all);
+    return true;
+}
+
+static bool has_value(struct apply *a, const struct layout_process *p, const char *name, const char *value) {
+    struct buf actual = {0};
+    bool has = process_get_option(a, p, name, &actual) && strcmp(buf_cstr(&actual), value) == 0;
+    buf_deinit(&actual);
+    return has;
+}
+
+/* The default counts as a line of the file, which goes away in the step that turns saving off. */
+static void add_aof_default(struct apply *a, const struct layout_process *p, struct texts *names) {
+    if (p->kind != PROCESS_SERVER || p->is_by_hand || texts_find(names, SLICE("appendonly"))) return;
+    bool applies = aof_default_applies(a->d, p);
+    if (a->layout.has_aof_default) {
+        if (applies || !has_value(a, p, "save", "")) add_name(names, "appendonly");
+    } else if (applies && has_value(a, p, "appendonly", "no")) {
+        plan_note(&a->notices,
+                  "This deployment has no append-only file, unlike a new one. A crash can lose the writes "
+                  "since the last "
+                  "snapshot%s. To turn it on, put 'appendonly: yes' under 'options' in %s, and run 'torc-ctl "
+                  "apply'. "
+                  "'appendonly: no' ends this notice.",
+                  a->layout.group_count > 1 ? ", and saved data that has moved between shards" : "",
+                  a->d->path);
+    }
 }
 
 static uint64_t memory_of_machine(struct apply *a, const struct layout_process *p) {
@@ -109,7 +137,8 @@ bool wanted_compute(struct wanted *w, struct apply *a, const struct layout_proce
     if (w->verdict.next_label.len == 0 && w->verdict.objection.len) /* the marks of its start stand in */
         buf_append_slice(&w->verdict.next_label, buf_slice(&w->verdict.label));
     label_list_names(buf_slice(&w->verdict.label), &w->hidden);
-    add_included_names(a, p, w);
+    if (add_included_names(a, p, w) || deployment_option(a->d, p->kind, "include") == NULL)
+        add_aof_default(a, p, &w->hidden);
     write_question(a, p, w, &question);
     bool is_new = !slice_eq(buf_slice(&question), buf_slice(&w->question));
     buf_deinit(&w->question);

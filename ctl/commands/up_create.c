@@ -124,8 +124,9 @@ static bool create(struct machine *m, const struct layout *first, bool has_group
     bool ok = has_groups ? ctl_connect_sentinel(c) : create_groups(c, first);
     for (unsigned i = 0; ok && i < first->group_count; i++)
         ok = set_up_group(c, first->groups[i]);
+    const struct history history = {.has_aof_default = first->has_aof_default};
     ok = ok && set_up_sites(c) &&
-         (history_store(c, &(struct history){0}, c->deployment, NULL, true) != HISTORY_FAILED ||
+         (history_store(c, &history, c->deployment, NULL, true) != HISTORY_FAILED ||
           !ctl_fail("the sentinels cannot note the file", c->link.why));
     c->is_quiet = false;
     c->json = json;

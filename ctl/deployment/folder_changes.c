@@ -7,6 +7,7 @@
 #include "common/service/limits.h"
 #include "ctl/core/advice.h"
 #include "ctl/deployment/access.h"
+#include "ctl/deployment/aof_default.h"
 #include "ctl/deployment/children.h"
 #include "ctl/deployment/existence.h"
 #include "ctl/deployment/stored_passwords.h"
@@ -114,6 +115,7 @@ static bool write_configuration(struct machine *m, const struct local_process *l
     access_recall(m->ctl->link.io, m->folder, &seen);
     bool ok = layout_compute(&l, m->deployment, &seen, &text) || ctl_error(m->ctl, "%s", buf_cstr(&text));
     if (ok) {
+        l.has_aof_default = aof_default_is_on(m, &seen);
         render_options(m->deployment, &l, &p, limits_memory_bytes(m->ctl->link.io), &options);
         render_text(&options, &text);
         ok = machine_write(m, local->folder, MACHINE_CONF_NAME, buf_slice(&text));

@@ -5,6 +5,7 @@
 #include "common/base/panic.h"
 #include "common/record/words.h"
 #include "ctl/deployment/access.h"
+#include "ctl/deployment/aof_default.h"
 #include "ctl/deployment/digests.h"
 #include <openssl/rand.h>
 #include <stdio.h>
@@ -121,6 +122,7 @@ static void parse(struct history *h, struct slice rest) {
         if (slice_is(word, "options")) read_options(next_word(&rest), &h->options);
         h->is_unfinished |= slice_is(word, "unfinished");
         h->moves |= slice_is(word, "moves");
+        h->has_aof_default |= slice_is(word, AOF_DEFAULT_WORD);
     }
     if (may_have_users(h) && h->users.count == 0) texts_add(&h->users, UNKNOWN_USERS, 0);
 }
@@ -287,6 +289,7 @@ static enum history_result store(struct ctl *c, struct history *h) {
                    h->options.items[i].bytes);
     if (h->is_unfinished) buf_append_str(&text, " unfinished");
     if (h->moves) buf_append_str(&text, " moves");
+    if (h->has_aof_default) buf_append_str(&text, " " AOF_DEFAULT_WORD);
     const struct buf *reply =
         ctl_command(&c->link, "SENTINEL", "APPLIED", buf_cstr(&h->text), buf_cstr(&text), NULL);
     buf_deinit(&text);
@@ -303,7 +306,10 @@ enum history_result history_store(struct ctl *c, const struct history *h, const 
     unsigned long long bits;
     parse(&next, buf_slice(&h->text));
     must(RAND_bytes((unsigned char *)&bits, sizeof(bits)) == 1);
-    if (next.salt[0] == '\0') snprintf(next.salt, sizeof(next.salt), "%016llx", bits);
+    if (next.salt[0] == '\0') {
+        snprintf(next.salt, sizeof(next.salt), "%016llx", bits);
+        next.has_aof_default = h->has_aof_default;
+    }
     forget(&next.files, file_digest(d, PATHS_ABSOLUTE, next.salt).text); /* or 0.3.0 finds it outdated */
     make_latest(&next.files, file_digest(d, PATHS_AS_WRITTEN, next.salt).text);
     add_passwords(&next, d, is_applied);

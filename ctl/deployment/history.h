@@ -1,7 +1,7 @@
 /* What the record remembers of the deployment files that were applied (common/record/applied.h):
  *
  *      salt <hex> files <digest>,… passwords <digest>,… [accepted <digest>,…] [revoked <digest>,…]
- *      [users <checksum>,…] options server:maxmemory,… [unfinished] [moves]
+ *      [users <checksum>,…] options server:maxmemory,… [unfinished] [moves] [aof-default]
  *
  * The digests are in the order of their use, and tell an older copy of the file or of a password file from a
  * new one. The record is no secret, and options can hold passwords too, so all digests are salted and slow.
@@ -22,6 +22,7 @@ struct history {
     struct texts files, passwords, accepted, revoked, users;
     struct texts options; /* the tag is the enum process_kind */
     bool is_unfinished, moves;
+    bool has_aof_default; /* see aof_default.h; only the first history_store can set it */
 };
 
 enum history_age {

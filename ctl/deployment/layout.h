@@ -47,6 +47,7 @@ struct layout {
     unsigned process_count;
     unsigned first_sentinel_port;
     /* Set by locate_layout: */
+    bool has_aof_default;     /* see aof_default.h */
     bool is_provisional;      /* addresses are changing, so it is not known yet what joins or leaves */
     bool has_new_host;        /* this machine has members that the record has on another host */
     const char *awaited_host; /* borrowed; a silent machine that may have missing members, or NULL */

@@ -12,6 +12,7 @@
 #include "common/io/io_private_file.h"
 #include "common/io/io_stream.h"
 #include "ctl/core/identity.h"
+#include "ctl/deployment/aof_default.h"
 
 #define OTHERS_NAME "other-ids" /* in the machine's folder; one id on each line */
 
@@ -251,6 +252,7 @@ static bool compute(struct machine *m, struct layout *l, const struct record *r,
     struct buf error = {0};
     bool ok =
         layout_compute_at(l, m->deployment, r, places, &error) || ctl_error(m->ctl, "%s", buf_cstr(&error));
+    l->has_aof_default = aof_default_is_on(m, r);
     buf_deinit(&error);
     return ok;
 }

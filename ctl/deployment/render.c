@@ -4,6 +4,7 @@
 #include "common/conf/conf_managed.h"
 #include "common/conf/conf_words.h"
 #include "common/io/io_stream.h"
+#include "ctl/deployment/aof_default.h"
 #include "ctl/deployment/includes.h"
 #include "ctl/deployment/label.h"
 #include <stdio.h>
@@ -98,6 +99,7 @@ static void add_server_options(const struct rendering *r, const struct layout *l
     uint64_t maxdisk = render_share(l, r->p->machine, d->maxdisk_bytes);
     add(r, "cluster-enabled", "yes");
     add(r, "sentinel-managed", "yes");
+    if (l->has_aof_default && aof_default_applies(d, r->p)) add(r, "appendonly", "yes");
     add(r, "repl-diskless-sync-delay", "0");
     add(r, "replica-announce-ip", "%s", r->p->host);
     add_if(r, "availability-zone", r->machine->zone);
@@ -182,6 +184,7 @@ void render_options(const struct deployment *d, const struct layout *l, const st
     add_listeners(&r);
     add_if(&r, "site", r.machine->site);
     add_accepted_passwords(&r);
+    if (l->has_aof_default) add(&r, AOF_DEFAULT_MARK, "yes");
     if (p->kind == PROCESS_SERVER) add_server_options(&r, l, memory_bytes);
     if (p->kind == PROCESS_SENTINEL) add_sentinel_options(&r, l);
     if (p->kind == PROCESS_PROXY) add_proxy_options(&r, l);
