@@ -6,6 +6,7 @@
 #include "common/conf/conf_posix.h"
 #include "common/io/io_stream.h"
 #include "common/sites/zones.h"
+#include "ctl/core/size_text.h"
 #include "ctl/deployment/yaml_text.h"
 #include <ctype.h>
 #include <pwd.h>
@@ -338,17 +339,18 @@ static bool read_memory(struct reader *r, const yaml_node_t *node) {
     size_t len = strlen(text);
     if (len && text[len - 1] == '%' && num_parse_int64(text, len - 1, &value) && value >= 1 && value <= 100)
         r->d->memory_percent = (unsigned)value;
-    else if (num_parse_memory(text, len, &value) && value >= 1 << 20)
+    else if (size_text_parse(slice_of(text), &value) && value >= 1 << 20)
         r->d->memory_bytes = (uint64_t)value;
     else
-        return fail(r, line_of(node), "'memory' must be a share such as 75%%, or a size such as 8gb");
+        return fail(r, line_of(node),
+                    "'memory' must be a share such as 75%%, or a size such as 8gb, 1.5gb or 1Gi");
     return true;
 }
 
 static bool read_maxdisk(struct reader *r, const yaml_node_t *node) {
     int64_t value;
     if (node == NULL) return true;
-    if (text_of(node) == NULL || !num_parse_memory(text_of(node), strlen(text_of(node)), &value) || value < 0)
+    if (text_of(node) == NULL || !size_text_parse(slice_of(text_of(node)), &value))
         return fail(r, line_of(node), "'maxdisk' must be a size such as 100gb");
     r->d->maxdisk_bytes = (uint64_t)value;
     return true;
@@ -403,7 +405,10 @@ static bool read_option(struct reader *r, enum process_kind kind, const yaml_nod
         const char *text = is_plain(item, "true") ? "yes" : is_plain(item, "false") ? "no" : text_of(item);
         if (text == NULL || strpbrk(text, "\r\n"))
             return fail(r, line_of(item), "'%s' must be one line of text, or a list of them", name);
-        deployment_options_add(&r->d->options[kind], name, text, line_of(item));
+        struct buf translated = {0};
+        size_text_translate(name, text, &translated);
+        deployment_options_add(&r->d->options[kind], name, buf_cstr(&translated), line_of(item));
+        buf_deinit(&translated);
     }
     return true;
 }

@@ -6,6 +6,7 @@
 #include "common/metrics/data_size.h"
 #include "ctl/core/colocation_pause.h"
 #include "ctl/core/progress.h"
+#include "ctl/core/size_text.h"
 #include "ctl/scaling/follow.h"
 #include "ctl/scaling/whole_sets.h"
 #include "ctl/transfer/operation.h"
@@ -61,7 +62,7 @@ bool reshard_read_options(struct reshard *r, struct ctl *c) {
     if (o->sample && (!num_parse_int64(o->sample, strlen(o->sample), &r->sample_s) || r->sample_s < 1 ||
                       r->sample_s > SAMPLE_MAX_S))
         return refuse("--sample", "it takes 1 to 30 seconds");
-    if (o->bandwidth && (!num_parse_memory(o->bandwidth, strlen(o->bandwidth), &r->bytes_per_second) ||
+    if (o->bandwidth && (!size_text_parse(slice_of(o->bandwidth), &r->bytes_per_second) ||
                          r->bytes_per_second < BANDWIDTH_MIN))
         return refuse("--bandwidth", "it takes bytes per second, such as 50mb, and at least 1k");
     return o->weights == NULL || weights_are_valid(o->weights) ||
