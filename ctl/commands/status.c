@@ -10,7 +10,7 @@ static int show(struct ctl *c, enum fails_on fails_on) {
     struct view v;
     struct buf out = {0};
     bool ok = view_fetch(&v, &c->link) && view_check(&v, &c->link);
-    if (ok) proxies_check(c, &v.findings);
+    if (ok) proxies_check(c, &v.record, PROXIES_ALL, &v.findings);
     if (ok && c->json)
         view_print_json(&v);
     else if (ok)
