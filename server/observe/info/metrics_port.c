@@ -1,6 +1,7 @@
 /* Both handlers run between two turns' requests, and change no data. They also answer while data is being
  * loaded and while a script is busy. */
 #include "server/observe/info/metrics_port.h"
+#include "common/health/takeover.h"
 #include "common/metrics/prometheus.h"
 #include "common/service/info_metrics.h"
 #include "server/cluster/cluster.h"
@@ -40,12 +41,33 @@ static const char *why_role_is_unproved(const struct guard *g) {
     }
 }
 
-/* A rolling restart stops the primary once the replicas are ready. Later builds do not count, because
- * FT.CREATE would make all replicas unready at once. */
-static const char *why_indexes_are_awaited(struct metrics_port *port) {
+/* The one definition of "ready to take over" (common/health/takeover.h). */
+static enum takeover_obstacle find_takeover_obstacle(const struct metrics_port *port) {
+    const struct system *sys = port->system;
+    const struct keyspace *ks = sys->keyspace;
+    enum uplink_state link = uplink_shown_state(&sys->repl->uplink);
+    bool has_role = why_role_is_unproved(port->guard) == NULL;
+    if (!*port->loaded || sys->persist->loading) return TAKEOVER_LOADING;
+    if (*port->builds_indexes) return TAKEOVER_INDEXES;
+    if (link == UPLINK_LOADING || (link == UPLINK_UP && !has_role)) return TAKEOVER_SYNC;
+    if (link == UPLINK_NONE && has_role) return TAKEOVER_READY;
+    if (link != UPLINK_UP) return TAKEOVER_LINK;
+    if (!repl_sync_is_stored(sys->repl)) return TAKEOVER_FILES;
+    int64_t used = ks->account->used - (int64_t)evict_uncounted_bytes(ks);
+    return takeover_limit_holds((int64_t)evict_limit(ks), used) ? TAKEOVER_READY : TAKEOVER_MEMORY;
+}
+
+/* A rolling restart stops the primary once the replicas are ready. Later obstacles do not count, because
+ * FT.CREATE would make all replicas unready at once. Nor does memory: the restart may be what raises the
+ * limit. */
+static const char *why_takeover_is_awaited(struct metrics_port *port) {
     if (port->was_ready_in_group || port->guard->state == GUARD_UNMANAGED) return NULL;
-    port->was_ready_in_group = port->guard->state == GUARD_PRIMARY || !*port->builds_indexes;
-    return port->was_ready_in_group ? NULL : "It is building its search indexes.";
+    enum takeover_obstacle o = find_takeover_obstacle(port);
+    port->was_ready_in_group =
+        port->guard->state == GUARD_PRIMARY || o == TAKEOVER_READY || o == TAKEOVER_MEMORY;
+    if (port->was_ready_in_group) return NULL;
+    return o == TAKEOVER_INDEXES ? "It is building its search indexes."
+                                 : "It has not saved its latest full sync.";
 }
 
 /* maxclients does not count: the server still serves its clients, and no other can take its place. */
@@ -65,12 +87,17 @@ static const char *why_not_ready(struct monitoring *m) {
     enum uplink_state link = uplink_shown_state(&sys->repl->uplink);
     if (reason == NULL && link != UPLINK_NONE && link != UPLINK_UP)
         return link == UPLINK_LOADING ? "Its full sync has not ended." : "The link to its primary is down.";
-    return reason ? reason : why_indexes_are_awaited(port);
+    return reason ? reason : why_takeover_is_awaited(port);
 }
 
 static void write_readiness(struct buf *out, void *module) {
     const char *reason = why_not_ready(module);
     buf_printf(out, "not_ready_reason:%s\r\n", reason ? reason : "none");
+}
+
+static void write_takeover(struct buf *out, void *module) {
+    enum takeover_obstacle o = find_takeover_obstacle(module);
+    buf_printf(out, "takeover_ready:%d\r\ntakeover_obstacle:%s\r\n", o == TAKEOVER_READY, takeover_word(o));
 }
 
 bool metrics_port_start(struct metrics_port *port, struct tls_options *tls) {
@@ -84,6 +111,9 @@ bool metrics_port_start(struct metrics_port *port, struct tls_options *tls) {
 static void register_info(void *self, struct info_registry *registry) {
     static const struct info_section section = {"clients", "Clients", INFO_DEFAULT, INFO_RANK_CLIENTS + 11,
                                                 write_readiness};
+    static const struct info_section takeover = {"replication", "Replication", INFO_DEFAULT,
+                                                 INFO_RANK_REPLICATION + 5, write_takeover};
+    info_register(registry, &takeover, self);
     info_register(registry, &section, &((struct metrics_port *)self)->monitoring);
 }
 
