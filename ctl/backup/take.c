@@ -10,10 +10,10 @@
 #include "ctl/backup/take.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
+#include "ctl/backup/restorable.h"
 #include "ctl/backup/sets.h"
 #include "ctl/core/progress.h"
 #include "ctl/transfer/backup_folder.h"
-#include "ctl/transfer/library_survey.h"
 #include "ctl/transfer/operation.h"
 #include "ctl/transfer/settings.h"
 #include "ctl/transfer/sync_link.h"
@@ -226,19 +226,6 @@ static void name_foreign_keys(const struct ctl *c, uint64_t count) {
     if (count) say_left_out(c, "unreachable keys", NULL, reason);
 }
 
-/* The backup is made nevertheless, because its keys are sound. */
-static void warn_of_libraries(struct attempt *a) {
-    struct library_survey survey = {0};
-    library_survey_ask(&survey, &a->shards);
-    if (!library_survey_is_uniform(&survey))
-        fprintf(stderr,
-                "Warning: %s. Load the same libraries on all shards. Restoring this backup %s "
-                "--functions-from.\n",
-                survey.conflict[0] ? survey.conflict : "the shards have different function libraries",
-                survey.conflict[0] ? "needs" : "may need");
-    library_survey_deinit(&survey);
-}
-
 /* --- the attempts --- */
 
 static bool save(struct attempt *a, const struct settings_text *users, const struct settings_text *options) {
@@ -251,7 +238,7 @@ static bool save(struct attempt *a, const struct settings_text *users, const str
         a->backup->keys = counts.keys;
         a->backup->has_users = users->lines.len > 0;
         a->backup->has_options = options->lines.len > 0;
-        warn_of_libraries(a);
+        restorable_warn(&a->shards);
         name_omissions(a, users, options);
         name_foreign_keys(a->ctl, counts.foreign);
     }

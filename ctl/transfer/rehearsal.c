@@ -79,7 +79,7 @@ static bool observe(void *rehearsal, const struct writer_command *c) {
         bytes += c->argv[i].len + WORD_FRAME_BYTES;
     }
     r->needs[c->shard].command_bytes += bytes;
-    keep_sample(r, c);
+    if (!slice_is(c->argv[0], "script")) keep_sample(r, c); /* a refused script is only left out */
     return is_within(r, kind, name, bytes, false);
 }
 

@@ -4,6 +4,7 @@
 #include "common/base/panic.h"
 #include "ctl/core/progress.h"
 #include "ctl/transfer/durable.h"
+#include "ctl/transfer/emptying.h"
 #include "ctl/transfer/readiness.h"
 #include "ctl/transfer/room.h"
 #include "server/script/function_dump.h"
@@ -30,6 +31,16 @@ static void fetch_limits(struct target *t) {
         t->writer.pending_bytes_max = t->limits.command_max / 4;
 }
 
+/* The source of an import may load functions and scripts at any time. */
+static bool check_commands(struct target *t) {
+    struct shards *s = &t->shards;
+    bool is_part = t->operation == OPERATION_RESTORE_PART, is_import = t->operation == OPERATION_IMPORT;
+    if (!readiness_check_commands(s, is_part)) return false;
+    if ((is_import || t->libraries.all.count) && !readiness_check_functions(s)) return false;
+    if (is_import && !readiness_require(s, "SCRIPT LOAD x")) return false;
+    return is_part || emptying_check(s);
+}
+
 bool target_open(struct target *t, struct ctl *c, enum operation operation) {
     *t = (struct target){.ctl = c, .operation = operation};
     buf_printf(&t->description, "torc-ctl %s", operation == OPERATION_IMPORT ? "import" : "restore");
@@ -42,9 +53,7 @@ bool target_open(struct target *t, struct ctl *c, enum operation operation) {
     t->homes.target = &t->shards;
     t->keys_expected = mem_zalloc(t->shards.count * sizeof(*t->keys_expected));
     t->began_ms = io_wall_us(c->link.io) / 1000;
-    if (!readiness_check_commands(&t->shards, operation == OPERATION_RESTORE_PART) ||
-        !operation_claim(&t->shards, operation))
-        return false;
+    if (!check_commands(t) || !operation_claim(&t->shards, operation)) return false;
     for (unsigned i = 0; i < t->shards.count; i++) /* maxmemory-clients would close the busiest client */
         ctl_command(&t->shards.all[i].link, "CLIENT", "NO-EVICT", "ON", NULL);
     fetch_limits(t);
@@ -120,6 +129,7 @@ static const struct buf *restore_libraries(struct target *t, unsigned shard, con
 /* Adding no library changes nothing. But it is a write without keys, so like FLUSHALL it waits for the disk
  * and for the replicas that `acks` and every `promise` demand. */
 static bool try_durability(struct target *t) {
+    if (readiness_is_disabled(&t->shards, "FUNCTION RESTORE x")) return true;
     for (unsigned i = 0; i < t->shards.count; i++) {
         struct shard *sh = &t->shards.all[i];
         const struct buf *reply = restore_libraries(t, i, &(struct libraries){0}, "APPEND");
@@ -145,8 +155,7 @@ static bool try_libraries(struct target *t) {
 }
 
 bool target_recheck(struct target *t) {
-    return shards_are_unchanged(&t->shards) && rehearsal_check(&t->rehearsal) &&
-           readiness_check_commands(&t->shards, t->part != NULL);
+    return shards_are_unchanged(&t->shards) && rehearsal_check(&t->rehearsal) && check_commands(t);
 }
 
 bool target_begin(struct target *t) {
@@ -157,18 +166,6 @@ bool target_begin(struct target *t) {
         return false;
     t->state = TARGET_INCOMPLETE;
     return operation_begin(&t->shards, t->operation, buf_cstr(&t->description));
-}
-
-/* The old keys are freed in the background. Beside the new ones they would double the memory. */
-static bool await_freeing(struct shards *s) {
-    for (struct shard *sh = s->all; sh < s->all + s->count; sh++)
-        CTL_WAIT(w, &s->ctl->link, CTL_WAIT_BRIEF_MS) {
-            uint64_t before = shard_number(sh, "used_memory");
-            if (!shards_refresh(s)) return false;
-            if (shard_number(sh, "lazyfree_pending_objects") == 0) break;
-            if (shard_number(sh, "used_memory") < before) ctl_wait_progress(&w);
-        }
-    return true;
 }
 
 bool target_empty(struct target *t) {
@@ -192,11 +189,7 @@ bool target_empty(struct target *t) {
         return false;
     }
     t->state = TARGET_INCOMPLETE;
-    for (unsigned i = 0; i < s->count; i++)
-        if (!ctl_is_ok(&s->all[i].link, writer_try(&t->writer, i, WORDS(SLICE("FLUSHALL"), SLICE("SYNC")))))
-            return shard_error(s, &s->all[i]);
-    return writer_send_to_all(&t->writer, WRITER_ANY_DB, WORDS(SLICE("FUNCTION"), SLICE("FLUSH"))) &&
-           writer_drain(&t->writer) && await_freeing(s);
+    return shards_refresh(s) && emptying_run(&t->writer);
 }
 
 static bool has_all_keys(struct target *t) {

@@ -121,13 +121,13 @@ static bool send_function(void *owner, struct slice library) {
 }
 
 static bool note_refused_script(void *ctl, unsigned shard, uint64_t note, struct slice reply) {
-    if (!resp_is_error(reply, ERROR_ERR)) return false;
+    if (!resp_is_error(reply, ERROR_ERR) && !resp_is_error(reply, ERROR_NOPERM)) return false;
     if (shard == 0)
         ctl_say(ctl, "Note: a cached script is left out: %.*s\n", slice_shown(reply) - 3, reply.ptr + 1);
     return true;
 }
 
-/* Clients load a script again when it is missing, so one that Torc cannot compile stops nothing. */
+/* Clients load a script again when it is missing, so one that the target refuses stops nothing. */
 static bool send_script(void *owner, struct slice text) {
     struct writer *w = owner;
     const struct slice argv[] = {SLICE("SCRIPT"), SLICE("LOAD"), text};

@@ -122,7 +122,7 @@ def test_a_target_that_would_refuse_commands(sandbox):
         assert_refused(sandbox, target, ["--server-user", "admin", "--server-password", "secret", *words], "refuses " + command,
                        [("ACL", "SETUSER", "admin", "reset", "on", ">secret", "+@all", *rules.split())])
     assert_refused(sandbox, target, words, "NOREPLICAS", [("CONFIG", "SET", "min-replicas-to-write", 1)])
-    assert_refused(sandbox, sandbox.server("--rename-command", "FLUSHALL", ""), words, "refuses FLUSHALL")
+    assert_refused(sandbox, sandbox.server("--rename-command", "FLUSHALL", "", "--rename-command", "SCAN", ""), words, "refuses SCAN")
 
 
 def test_a_full_target_is_restored(sandbox):
