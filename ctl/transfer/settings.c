@@ -1,7 +1,8 @@
 /* A restore sets what differs from the backup, with exceptions that protect the target. A user that is
  * logged in stays as it is, because replicas, sentinels, proxies and torc-ctl itself may depend on its
  * password. A memory or disk limit or persistence option stays if the target has set its own. An option stays
- * if the backup's value would evict restored keys, end persistence, or stop writes for lack of replicas. */
+ * if the backup's value would evict restored keys, end persistence, or stop writes for lack of replicas.
+ * With a deployment file all options stay, because the file also decides those that it leaves out. */
 #include "ctl/transfer/settings.h"
 #include "common/acl/users.h"
 #include "common/base/mem.h"
@@ -114,7 +115,12 @@ static bool is_role_in_use(struct buf *clients, const struct texts *lines, struc
 static bool plan_users(struct settings_plan *plan, struct shards *s, const struct texts *wanted,
                        const struct texts *actual) {
     struct ctl_link *link = &s->all->link;
-    if (!ctl_is_ok(link, ctl_command(link, "CLIENT", "LIST", NULL))) return shard_error(s, s->all);
+    const struct buf *reply = ctl_command(link, "CLIENT", "LIST", NULL);
+    if (is_refused(link, reply, "CLIENT LIST", "CLIENT is disabled or renamed on the server")) {
+        ctl_say(s->ctl, "The backup's users are left out: %s.\n", link->why);
+        return true;
+    }
+    if (!ctl_is_ok(link, reply)) return shard_error(s, s->all);
     for (const struct text *line = wanted->items; line < wanted->items + wanted->count; line++) {
         struct slice name = name_in(line, true);
         if (texts_find(actual, text_slice(line))) continue;
@@ -211,7 +217,8 @@ static bool take_size_option(const struct text *line, struct server_limits *limi
 void settings_foresee(struct target *t, struct slice options, bool has_fewer_shards) {
     struct ctl_link *link = &t->shards.all->link;
     struct texts lines = {0};
-    if (!t->limits.has_reserve || !ctl_is_ok(link, ctl_command(link, "CONFIG", "GET", "maxmemory", NULL)))
+    if (t->ctl->deployment || !t->limits.has_reserve ||
+        !ctl_is_ok(link, ctl_command(link, "CONFIG", "GET", "maxmemory", NULL)))
         return;
     split(options, '\n', &lines);
     for (size_t i = 0; i < lines.count; i++)
@@ -239,6 +246,10 @@ static void plan_options(struct settings_plan *plan, struct shards *s, const str
         const char *obstacle = obstacle_to(line, plan, s, fit.memory);
         if (now == NULL) {
             ctl_say(c, "The target does not have the backup's option '%s'.\n", line->bytes);
+        } else if (c->deployment) {
+            ctl_say(c,
+                    "The option '%s' stays; the backup has '%s'. To change it, edit the deployment file.\n",
+                    now->bytes, line->bytes);
         } else if (is_targets_own(now, fit.has_fewer_shards)) {
             ctl_say(c, "The option '%s' stays; the backup has '%s'.\n", now->bytes, line->bytes);
         } else if (obstacle) {
