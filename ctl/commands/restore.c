@@ -3,7 +3,7 @@
  *      verify checksums ─► read all keys ─► show the plan, ask ─► empty the target ─► options that decide sizes
  *                                        ─► send the keys ─► users and other options ─► replicas and disks
  *
- * A part leaves out the emptying, the users and the options. If the keys fit an empty target only with the
+ * A part leaves out the emptying, the users and the options. If the keys fit the target only with the
  * slots that the backup's shards had, those move after the question, and the keys are read again. */
 #include "common/acl/roles.h"
 #include "common/backup/manifest.h"
@@ -166,9 +166,7 @@ static int restore_part(struct restore *r) {
  * Returns whether slots can move, and any would. */
 static bool find_saved_owners(struct restore *r) {
     struct shards *s = &r->target.shards;
-    if (r->target.has_moved_slots || s->record.owner == NULL || s->count != r->data.count ||
-        shards_key_count(s))
-        return false;
+    if (r->target.has_moved_slots || s->record.owner == NULL || s->count != r->data.count) return false;
     memcpy(r->saved_owner, s->owner, sizeof(s->owner));
     for (unsigned i = 0; i < s->count; i++)
         SLOT_SET_FOR(slot, r->files[i].slots) {

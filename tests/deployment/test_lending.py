@@ -257,6 +257,7 @@ def test_a_new_deployment_with_fixed_limits_gets_the_slots_of_its_backup(sandbox
     machine.client().config_set("maxmemory", 10 * MB)
     assert "Nothing was changed" in machine.ctl("--yes", "restore", backup, check=False).stdout
     machine.client().config_set("maxmemory", TOTAL // 3)
+    machine.client().set("written by an early client", 1)
     for option in "--dry-run", "--yes":
         assert "slots will move" in machine.ctl(option, "restore", backup).stdout
     assert machine.client().dbsize() == count
