@@ -25,6 +25,12 @@ bool halt_allows_start(const char *config_file) {
     return false;
 }
 
+void halt_forget(const char *config_file) {
+    char marker[PATH_MAX];
+    if (config_file && snprintf(marker, sizeof(marker), "%s" HALT_SUFFIX, config_file) < PATH_MAX)
+        unlink(marker);
+}
+
 enum halt_command halt_take_command(const struct slice *argv, int argc, struct resp_writer *reply) {
     if (argc < 2 || !slice_is(argv[1], "halt")) return HALT_ABSENT;
     bool only_checks = argc == 3 && slice_is(argv[2], "check");

@@ -13,6 +13,9 @@
 /* Call it in main, before the service starts. `config_file` is an absolute path, or NULL. Returns false,
  * with a message on standard error, if the process must stay down. */
 bool halt_allows_start(const char *config_file);
+/* Deletes the marker of a process that is known to run. Release 0.3.0 starts despite a marker and leaves it,
+ * which would keep the next release from starting. */
+void halt_forget(const char *config_file);
 
 enum halt_command {
     HALT_ABSENT,   /* the words ask for no halt */
