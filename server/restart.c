@@ -128,6 +128,25 @@ static long long needed_mb(const struct keyspace *ks) {
            LOAN_MARGIN_MB;
 }
 
+static bool evicts_nearly_any_key(const struct keyspace *ks) {
+    size_t keys = 0, expiring = 0;
+    for (int i = 0; i < ks->conf.databases; i++) {
+        if (ks->databases[i] == NULL) continue;
+        keys += database_count(ks->databases[i]);
+        expiring += database_expiring(ks->databases[i]);
+    }
+    return evict_takes_any_key(ks) ||
+           (ks->conf.maxmemory_policy != EVICT_NONE && expiring >= keys - keys / 10);
+}
+
+/* A full cache fills any limit again, so it can only roll back by evicting more. Replicas evict nothing, and
+ * are recognised by their size. The older program loads all keys first, so the machine must hold them. */
+static bool may_evict_excess(const struct keyspace *ks) {
+    int64_t limit = (int64_t)ks->conf.maxmemory;
+    bool is_full = ks->stats.evicted_keys || llabs(evict_lasting_bytes(ks) - limit) <= limit / 4;
+    return is_full && evicts_nearly_any_key(ks) && (uint64_t)needed_mb(ks) << 20 <= ks->machine_bytes;
+}
+
 static void protect_loan(const struct keyspace *ks, struct restart_check *check) {
     struct buf *problem = restart_check_unmet(check, NEED_LENDING);
     int64_t used = evict_lasting_bytes(ks);
@@ -139,7 +158,7 @@ static void protect_loan(const struct keyspace *ks, struct restart_check *check)
         needed_mb(ks));
 }
 
-/* A full cache with only a few hashes may still roll back. */
+/* A full server with only a few hashes may still roll back. */
 static void protect_shared_names(const struct keyspace *ks, struct restart_check *check) {
     struct buf *problem = restart_check_unmet(check, NEED_NAMES);
     int64_t saved = (int64_t)hash_templates_totals(ks->hash_templates).saved_bytes,
@@ -192,8 +211,14 @@ static void on_checked(struct restart_check *check, void *owner, uint64_t client
         restart_check_finish(check, NULL);
         return;
     }
-    protect_loan(&s->keyspace, check);
-    protect_shared_names(&s->keyspace, check);
+    if (!may_evict_excess(&s->keyspace)) {
+        protect_loan(&s->keyspace, check);
+        protect_shared_names(&s->keyspace, check);
+    } else if (restart_check_unmet(check, NEED_NAMES)) {
+        log_warning(&s->log,
+                    "This cache is full, and the installed program may hold fewer keys. After a restart, "
+                    "it evicts those that do not fit.");
+    }
     protect_disk(&s->keyspace, check);
     protect_move_logs(&s->guard, check);
     protect_level(check, replica_levels_of_data(&s->repl.levels), "data",
