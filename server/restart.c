@@ -268,7 +268,7 @@ void server_restart_init(struct server *s) {
 
 struct judgement {
     struct server *server;
-    bool has_enough_databases;
+    bool has_enough_databases, will_append;
     uint64_t used_memory;
 };
 
@@ -302,7 +302,7 @@ static bool is_risk(const struct judgement *j, const char *name, const char *run
     buf_deinit(&next);
     if (strcmp(name, "appendonly") == 0)
         return strcmp(running, "yes") == 0 && !j->server->aof.conf.appendonly;
-    if (strcmp(name, "save") == 0) return running[0] && is_empty;
+    if (strcmp(name, "save") == 0) return running[0] && is_empty && !j->will_append;
     if (strcmp(name, "maxdisk") == 0) return limit < former;
     return strcmp(name, "maxmemory") == 0 && limit && limit < j->used_memory &&
            (former == 0 || limit < former);
@@ -324,6 +324,8 @@ static bool judge(void *owner, enum setting_kind kind, const char *name, const c
     if (strcmp(name, FACT_DATABASE) == 0)
         j->has_enough_databases = has_database(j->server, strtol(value, NULL, 10), problem);
     if (strcmp(name, FACT_MEMORY) == 0) j->used_memory = strtoull(value, NULL, 10);
+    if (kind == SETTING_FACT && strcmp(name, "appendonly") == 0)
+        j->will_append = j->server->aof.conf.appendonly;
     if (kind == SETTING_FACT) return is_risk(j, name, value);
     if (strcmp(name, "databases") == 0 || strcmp(name, "cluster-databases") == 0)
         return j->has_enough_databases;
