@@ -1,12 +1,16 @@
 /* The process's side is common/service/restart.h. A restart is proved by a new run_id in INFO. */
 #include "ctl/upgrade/remote.h"
+#include "common/health/takeover.h"
 #include "common/metrics/info_text.h"
 #include "ctl/deployment/file.h"
 #include "ctl/transfer/operation.h"
+#include "ctl/upgrade/write_pause.h"
 #include <stdio.h>
 
 /* A server listens before it loads its data, so a longer absence means that the start has failed. */
-#define ABSENCE_MAX_MS 60000
+#define ABSENCE_MAX_MS        60000
+#define TELL_EVERY_MS         10000
+#define SAVE_BYTES_PER_MS_MIN 1000
 
 static const char *const kind_names[] = {"sentinel", "server", "proxy"};
 
@@ -76,46 +80,64 @@ bool remote_connect(struct remote *p, struct ctl *c) {
            introduce(p, c, ctl_link_reach(&p->link, p->address.text, CTL_GIVE_UP_MS));
 }
 
-static void ask_operator(const struct remote *p, const struct ctl *c) {
+static void ask_operator(const struct remote *p, const struct ctl *c, bool needs_pause) {
+    if (needs_pause)
+        ctl_say(c,
+                "First send 'CLIENT PAUSE " WRITE_PAUSE_LONG_MS
+                " WRITE' to %s, or it loses its last writes.\n",
+                p->title);
     ctl_say(c, "Restart %s now: on %s, run 'systemctl %s torc-%s', or what corresponds to it. Waiting.\n",
             p->title, p->address.host, p->kind == REMOTE_PROXY ? "reload" : "restart", kind_names[p->kind]);
     if (c->json) ctl_print_event("restart-by-hand", p->address.text);
-}
-
-static bool has_its_role(struct slice info) {
-    return !info_text_int(info, "loading") && !info_text_is(info, "guard_state", "fenced") &&
-           !info_text_is(info, "guard_state", "joining");
 }
 
 /* A proxy that fails to start leaves the old one serving, so that time counts as absence. */
 static bool await_new_run(struct remote *p, struct ctl *c, const struct data_mark *only_copy,
                           int64_t timeout_s) {
     const struct buf *info = NULL;
+    struct takeover state = {0};
+    int64_t present_ms = 0;
     bool is_new = false;
-    CTL_WAIT(w, &p->link, ABSENCE_MAX_MS) {
+    CTL_WAIT(w, &p->link, timeout_s * 1000) {
         info = ctl_link_reach(&p->link, p->address.text, CTL_GIVE_UP_MS) ? fetch_info(p) : NULL;
-        is_new = info && !info_text_is(buf_slice(info), "run_id", p->run_id);
-        if (is_new && (p->kind != REMOTE_SERVER || has_its_role(buf_slice(info)))) return true;
-        /* A server that has lost its data gets no role. */
-        if (is_new && only_copy && !info_text_int(buf_slice(info), "loading") &&
-            !remote_has_data(p, c, *only_copy))
-            return false;
         if (p->link.login_rejected)
             return ctl_error(c, "after its restart, %s. Correct its configuration file", p->link.why);
+        is_new = info && !info_text_is(buf_slice(info), "run_id", p->run_id);
+        if (is_new && p->kind != REMOTE_SERVER) return true;
         if (p->obstacle[0] || (p->kind == REMOTE_SERVER && (info || p->link.timed_out)))
-            ctl_wait_progress(&w);
-        if (w.waited_ms >= timeout_s * 1000) break;
+            present_ms = w.waited_ms;
+        if (w.waited_ms - present_ms >= ABSENCE_MAX_MS) break;
+        if (!is_new) continue;
+
+        uint64_t previous = state.progress;
+        state = takeover_read(buf_slice(info));
+        /* The health gate judges a lasting obstacle, because it also knows the primary. */
+        if (state.obstacle == TAKEOVER_READY || takeover_needs_operator(state.obstacle)) return true;
+        /* A server that has lost its data gets no role. */
+        if (only_copy && state.obstacle != TAKEOVER_LOADING && !remote_has_data(p, c, *only_copy))
+            return false;
+        if (state.progress != previous) ctl_wait_progress(&w);
+        if (ctl_wait_every(&w, TELL_EVERY_MS)) ctl_say(c, "Waiting, because %s %s.\n", p->title, state.text);
     }
     if (is_new)
-        return ctl_error(c, "%s is still loading or syncing. Wait until 'torc-ctl check' passes", p->title);
+        return ctl_error(c,
+                         "%s %s, and makes no progress. Read its log, and wait until 'torc-ctl check' passes",
+                         p->title, state.text);
     if (info) return ctl_error(c, "%s has not restarted. Its log on %s says why", p->title, p->address.host);
     return ctl_error(c, "%s has not come back (%s). Read its log on %s, mend the cause, and start it",
                      p->title, p->link.why, p->address.host);
 }
 
+/* A server answers nothing during its last snapshot, so the limit for a save grows with the data. */
+static int64_t save_limit_ms(struct remote *p, int64_t timeout_s) {
+    struct slice info = ctl_reply_bytes(fetch_info(p));
+    int64_t bytes = info_text_int(info, "used_memory") + info_text_int(info, "disk_saved_memory_bytes");
+    return timeout_s * 1000 + bytes / SAVE_BYTES_PER_MS_MIN;
+}
+
 /* A server refuses to stop while it writes its first append-only file. */
 static void await_rewrite(struct remote *p, struct ctl *c, int64_t timeout_s) {
-    CTL_WAIT(w, &p->link, timeout_s * 1000) {
+    CTL_WAIT(w, &p->link, save_limit_ms(p, timeout_s)) {
         struct slice info = ctl_reply_bytes(ctl_command(&p->link, "INFO", "persistence", NULL));
         if (info_text_is(info, "aof_last_bgrewrite_status", "err") ||
             !(info_text_int(info, "aof_rewrite_in_progress") || info_text_int(info, "aof_rewrite_scheduled")))
@@ -137,16 +159,52 @@ static const struct buf *send_restart(struct remote *p, const struct ctl *c) {
     return ctl_command(&p->link, "SHUTDOWN", "RESTART", NULL);
 }
 
-bool remote_restart(struct remote *p, struct ctl *c, const struct data_mark *only_copy, int64_t timeout_s) {
-    if (p->kind == REMOTE_SERVER) await_rewrite(p, c, timeout_s);
-    if (p->obstacle[0]) {
-        ask_operator(p, c);
-    } else {
-        ctl_say(c, "Restarting %s.\n", p->title);
-        const struct buf *reply = send_restart(p, c);
-        if (reply && !ctl_is_ok(&p->link, reply))
-            return ctl_error(c, "%s refuses to restart, and keeps running: %s", p->title, p->link.why);
+static bool report_refusal(const struct remote *p, struct ctl *c) {
+    return ctl_error(c, "%s refuses to restart, and keeps running: %s", p->title, p->link.why);
+}
+
+static void on_shutdown_reply(void *link, struct slice reply) {
+    if (reply.ptr) buf_append_slice(&((struct ctl_link *)link)->reply, reply);
+}
+
+/* The server closes the connection when its data is saved. It replies only if it cannot stop. */
+static bool stop_server(struct remote *p, struct ctl *c, bool needs_pause, int64_t timeout_s) {
+    struct ctl_link *link = &p->link;
+    int64_t limit_ms = save_limit_ms(p, timeout_s);
+    if (!link->up || (needs_pause && !write_pause_begin(link)))
+        return ctl_error(c, "%s was not restarted: %s", p->title, link->why);
+    buf_clear(&link->reply);
+    resp_client_send(&link->conn, on_shutdown_reply, link, "SHUTDOWN", "RESTART", NULL);
+    CTL_WAIT(w, link, limit_ms) {
+        if (link->reply.len && !ctl_is_ok(link, &link->reply)) {
+            report_refusal(p, c);
+            if (needs_pause) write_pause_end(link);
+            return false;
+        }
+        if (!link->up) return true;
+        if (ctl_wait_every(&w, TELL_EVERY_MS))
+            ctl_say(c, "Waiting until %s has saved its data (%lld s).\n", p->title,
+                    (long long)w.waited_ms / 1000);
     }
+    return ctl_error(c, "%s has not saved its data yet, and restarts once it has. Read its log on %s%s",
+                     p->title, p->address.host,
+                     needs_pause ? ". If the save fails, send it CLIENT UNPAUSE" : "");
+}
+
+static bool request_restart(struct remote *p, struct ctl *c, bool needs_pause, int64_t timeout_s) {
+    ctl_say(c, "Restarting %s.\n", p->title);
+    if (p->kind == REMOTE_SERVER) return stop_server(p, c, needs_pause, timeout_s);
+    const struct buf *reply = send_restart(p, c);
+    return reply == NULL || ctl_is_ok(&p->link, reply) || report_refusal(p, c);
+}
+
+bool remote_restart(struct remote *p, struct ctl *c, const struct data_mark *only_copy, int64_t timeout_s) {
+    bool needs_pause = only_copy && write_pause_is_needed(p->running);
+    if (p->kind == REMOTE_SERVER) await_rewrite(p, c, timeout_s);
+    if (p->obstacle[0])
+        ask_operator(p, c, needs_pause);
+    else if (!request_restart(p, c, needs_pause, timeout_s))
+        return false;
     /* A new connection could still reach the old process of a proxy. */
     return await_new_run(p, c, only_copy, timeout_s) && introduce(p, c, true);
 }

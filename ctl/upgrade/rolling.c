@@ -9,6 +9,7 @@
 #include "ctl/core/colocation_pause.h"
 #include "ctl/core/data_risk.h"
 #include "ctl/deployment/file.h"
+#include "ctl/upgrade/write_pause.h"
 #include <stdio.h>
 
 #define TIMEOUT_S      600
@@ -144,6 +145,12 @@ static bool keeps_its_settings(struct remote *p, struct ctl *c) {
                          : "The command line overrides the file");
 }
 
+static bool is_only_copy(const struct rolling *r, const struct remote *p) {
+    const struct record_group *g = p->kind == REMOTE_SERVER ? group_of(r, p) : NULL;
+    return g && record_active_replicas(g) == 0 &&
+           record_member_at(g, p->address.host, p->address.port) == record_primary(g);
+}
+
 static bool may_restart(struct rolling *r, struct remote *p) {
     struct ctl *c = r->ctl;
     if (p->obstacle[0] && !r->accepts_by_hand)
@@ -173,6 +180,12 @@ static bool may_restart(struct rolling *r, struct remote *p) {
                          "%s %s, so its clients would wait or get errors during a restart. Add a replica, or "
                          "accept that with --force",
                          g->name, reason);
+    if (is_only_copy(r, p) && write_pause_is_needed(p->running) && !write_pause_is_allowed(&p->link))
+        return ctl_error(
+            c,
+            "%s would lose its last writes, because it refuses CLIENT PAUSE (%s). Allow that command, "
+            "or stop the applications and use 'torc-ctl down' and 'up'",
+            p->title, p->link.why);
     return true;
 }
 
@@ -215,10 +228,7 @@ static bool restart(struct rolling *r, struct remote *p) {
     if (!remote_connect(p, c) || !remote_check(p, c) || !may_restart(r, p) ||
         (has_data && !remote_mark(p, c, &before)))
         return false;
-    const struct record_group *g = has_data ? group_of(r, p) : NULL;
-    bool is_only_copy = g && record_active_replicas(g) == 0 &&
-                        record_member_at(g, p->address.host, p->address.port) == record_primary(g);
-    if (!remote_restart(p, c, is_only_copy ? &before : NULL, r->timeout_s)) return false;
+    if (!remote_restart(p, c, is_only_copy(r, p) ? &before : NULL, r->timeout_s)) return false;
     p->is_selected = false;
     if (r->release && strcmp(p->running, r->release) != 0)
         return ctl_error(c, "%s runs %s after its restart, not %s. Install the package on %s", p->title,

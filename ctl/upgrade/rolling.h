@@ -23,7 +23,7 @@ struct rolling {
     bool accepts_risks;    /* those of a server's verdict */
     bool accepts_by_hand;  /* the operator restarts a process that cannot restart itself */
     const char *release;   /* what each process must run afterwards; NULL: any */
-    int64_t timeout_s;     /* for each step; 0: ten minutes */
+    int64_t timeout_s;     /* for a step without progress; 0: ten minutes */
 
     struct remote *all; /* owned: the record's sentinels, its servers by group, then the proxies */
     unsigned count;
