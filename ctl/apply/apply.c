@@ -14,6 +14,7 @@
 #include "ctl/apply/options.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/digests.h"
+#include "ctl/deployment/edits.h"
 #include "ctl/deployment/existence.h"
 #include "ctl/deployment/folder_changes.h"
 #include "ctl/deployment/locate.h"
@@ -252,7 +253,7 @@ static bool is_serving(struct apply *a) {
 static bool finish_here(struct apply *a) {
     struct layout now;
     struct machine *m = &a->machine;
-    m->may_end_loans = true;
+    m->is_file_accepted = true;
     bool ok = compute_layout(a, &now) &&
               (!layout_has_changes(&now) ||
                ctl_error(a->c, "the deployment's members have changed meanwhile; repeat this command"));
@@ -325,7 +326,9 @@ bool apply_open(struct apply *a, struct ctl *c, const struct apply_options *opti
     ctl_server_link_init(c, &a->link);
     if (!machine_init(&a->machine, a->c) ||
         !(a->options.no_local || folder_changes_check(&a->machine, false)) || !fetch_first_record(a) ||
-        !compute_layout(a, &a->layout) || !machine_check_options(&a->machine, &a->layout))
+        !compute_layout(a, &a->layout) ||
+        !edits_check(&a->machine,
+                     &(struct edits){.way = EDITS_BY_APPLY, .layout = &a->layout, .history = &a->history}))
         return false;
     a->must_rewrite = a->history.is_unfinished;
     a->is_repeated = a->history.is_unfinished && history_age_of(&a->history, a->d) == HISTORY_LATEST;

@@ -1,6 +1,7 @@
 /* A group borrows only while all its servers are on one machine. */
 #include "ctl/apply/loans.h"
 #include "common/metrics/info_text.h"
+#include "ctl/core/data_risk.h"
 
 #define BEGIN_MS      15000     /* well above MARK_SECONDS of server/lending */
 #define TABLE_BYTES   (1 << 20) /* a server needs for its slots and connections, once it has keys */
@@ -24,6 +25,33 @@ static bool has_machine_limit(const struct apply *a) {
     return deployment_divides(a->d, "maxmemory");
 }
 
+void loans_survey(struct apply *a) {
+    LAYOUT_FOR(p, &a->layout) {
+        struct observed *o = observed_of(a, p);
+        if (has_machine_limit(a) && p->kind == PROCESS_SERVER && o->answers && apply_reach(a, p))
+            o->used_bytes =
+                data_risk_used_bytes(ctl_reply_bytes(ctl_command(&a->link, "INFO", "memory", NULL)));
+    }
+}
+
+/* INFO's figure includes what the servers have claimed in advance, which shrinks with their shares. It stands
+ * in if a server does not answer. */
+static int64_t used_on(const struct apply *a, int machine, struct slice info) {
+    int64_t claimed = info_text_int(info, "machine_used_memory"), used = 0;
+    for (unsigned group = 0; group < a->layout.group_count; group++) {
+        int64_t highest = 0;
+        LAYOUT_FOR(p, &a->layout) {
+            if (p->kind != PROCESS_SERVER || p->group != group || p->machine != machine ||
+                p->state == LAYOUT_JOINS)
+                continue;
+            if (observed_of(a, p)->used_bytes == 0) return claimed;
+            if (observed_of(a, p)->used_bytes > highest) highest = observed_of(a, p)->used_bytes;
+        }
+        used += highest;
+    }
+    return used < claimed ? used : claimed;
+}
+
 /* The figures are those of one server for each group, as in INFO. */
 static enum loan_verdict judge_machine(const struct apply *a, int machine, struct slice info,
                                        int64_t share_bytes) {
@@ -37,14 +65,13 @@ static enum loan_verdict judge_machine(const struct apply *a, int machine, struc
     }
     int64_t reserve = info_text_is(info, "maxmemory_policy", "noeviction") ? 0 : total / RESERVE_PARTS;
     bool gains = total - added >= info_text_int(info, "machine_maxmemory");
-    return gains || info_text_int(info, "machine_used_memory") + added + reserve <= total ? LOAN_COVERED
-                                                                                          : LOAN_EXCEEDED;
+    return gains || used_on(a, machine, info) + added + reserve <= total ? LOAN_COVERED : LOAN_EXCEEDED;
 }
 
 enum loan_verdict loans_judge(struct apply *a, const struct layout_process *p, int64_t share_bytes) {
     const struct layout *l = &a->layout;
     struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", "memory", "replication", NULL));
-    int64_t used = info_text_int(info, "used_memory") - info_text_int(info, "mem_not_counted_for_evict");
+    int64_t used = data_risk_used_bytes(info);
     if (!info_text_has(info, "machine_used_memory") || share_bytes == 0) return LOAN_IRRELEVANT;
     if (used > share_bytes && used > info_text_int(info, "maxmemory") &&
         (is_elsewhere(l, p->group, p->machine, LAYOUT_JOINS) || (a->has_new_file && !has_machine_limit(a))))

@@ -11,6 +11,8 @@ enum loan_verdict {
     LOAN_STRANDED,   /* it needs its loan, but its group will no longer borrow */
 };
 
+/* Fills in `used_bytes` of the observed servers. */
+void loans_survey(struct apply *a);
 /* a->link is connected to the server `p`, whose maxmemory is to be `share_bytes`. */
 enum loan_verdict loans_judge(struct apply *a, const struct layout_process *p, int64_t share_bytes);
 /* Waits until this machine's servers lend, as far as the file lets them: they notice a new configuration only

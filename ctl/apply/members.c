@@ -15,10 +15,26 @@ static const char *number_text(unsigned number, char out[NUMBER_MAX]) {
     return out;
 }
 
-/* Whether the file no longer has its machine for it. One that only moves to even out the machines takes
- * nothing away. */
+/* The hosts with a process of this kind, apart from the processes in one state. */
+static unsigned count_hosts(const struct layout *l, enum process_kind kind, enum layout_state except) {
+    struct texts hosts = {0};
+    LAYOUT_FOR(p, l) {
+        if (p->kind == kind && p->state != except) plan_note(&hosts, "%s", p->host);
+    }
+    unsigned count = (unsigned)hosts.count;
+    texts_clear(&hosts);
+    return count;
+}
+
+/* Whether the file no longer has its machine for it, and no other machine takes that place. One that only
+ * moves to even out the machines takes nothing away. */
 static bool is_dropped(const struct apply *a, const struct layout_process *leaving) {
-    return leaving->machine < 0 || !a->d->machines[leaving->machine].runs[leaving->kind];
+    unsigned after = count_hosts(&a->layout, leaving->kind, LAYOUT_LEAVES);
+    unsigned processes = leaving->kind == PROCESS_SERVER ? a->d->shards * (a->d->replicas + 1)
+                                                         : a->d->sentinels * (a->d->standby ? 2 : 1);
+    if (a->is_repeated || (leaving->machine >= 0 && a->d->machines[leaving->machine].runs[leaving->kind]))
+        return false;
+    return after < count_hosts(&a->layout, leaving->kind, LAYOUT_JOINS) && after < processes;
 }
 
 /* --- replicas --- */
@@ -119,6 +135,15 @@ static bool remove_server(struct apply *a, const struct step *step) {
     return !is_member || run_words(a, "remove", group, ADDRESS_OF(p).text);
 }
 
+static bool has_answering_member(const struct apply *a, unsigned group) {
+    LAYOUT_FOR(p, &a->layout) {
+        if (p->kind == PROCESS_SERVER && p->group == group && observed_of(a, p)->answers &&
+            process_is_recorded(a, &a->view.record, p, NULL))
+            return true;
+    }
+    return false;
+}
+
 static void plan_removal(struct apply *a, const struct layout_process *p, const struct record_group *g,
                          bool is_primary) {
     bool answers = observed_of(a, p)->answers;
@@ -128,19 +153,11 @@ static void plan_removal(struct apply *a, const struct layout_process *p, const 
     struct step *step = plan_add(a, answers ? STAGE_LEAVE : STAGE_DROP_SILENT, remove_server,
                                  "Remove %s from %s.", ADDRESS_OF(p).text, a->layout.groups[p->group].name);
     step->process = p;
-    step->shrinks = a->layout.groups[p->group].state == LAYOUT_LEAVES || is_dropped(a, p) || has_too_many;
+    step->shrinks = a->layout.groups[p->group].state == LAYOUT_LEAVES || is_dropped(a, p) || has_too_many ||
+                    !has_answering_member(a, p->group);
     if (is_primary)
         plan_note(&a->notices, "%s is a primary, and hands over its role before it leaves.",
                   ADDRESS_OF(p).text);
-}
-
-static bool has_answering_member(const struct apply *a, unsigned group) {
-    LAYOUT_FOR(p, &a->layout) {
-        if (p->kind == PROCESS_SERVER && p->group == group && observed_of(a, p)->answers &&
-            process_is_recorded(a, &a->view.record, p, NULL))
-            return true;
-    }
-    return false;
 }
 
 /* A server that has no member to copy from is added too, because only a member can be promoted by force. */

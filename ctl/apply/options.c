@@ -7,14 +7,15 @@
 #include "ctl/apply/options.h"
 #include "common/conf/conf_managed.h"
 #include "common/metrics/info_text.h"
-#include "common/service/limits.h"
 #include "common/service/restart_check.h"
 #include "ctl/apply/disk.h"
 #include "ctl/apply/loans.h"
+#include "ctl/apply/outcome.h"
 #include "ctl/apply/users.h"
 #include "ctl/apply/wanted.h"
 #include "ctl/core/colocation_pause.h"
 #include "ctl/core/data_risk.h"
+#include "ctl/deployment/edits.h"
 #include "ctl/deployment/label.h"
 #include "ctl/deployment/relocate.h"
 #include "ctl/upgrade/rolling.h"
@@ -26,6 +27,7 @@ struct changes {
     struct texts names;
     struct buf text;
     bool shrinks;
+    bool awaits_moves; /* DATA_RISK_UNTIL_MOVED */
 };
 
 struct comparison {
@@ -60,6 +62,12 @@ static void add_pairs(struct step *step, const struct changes *changes) {
 static bool set_own_options(struct apply *a, const struct step *step) {
     if (!apply_reach(a, step->process)) return process_fail(a, step->process, "does not answer");
     return process_change(a, step->process, &step->words);
+}
+
+static bool set_after_moves(struct apply *a, const struct step *step) {
+    const struct text *name = texts_find(&step->words, SLICE("maxmemory"));
+    return outcome_await_fit(a, step->process, name[1].bytes) &&
+           (step->process ? set_own_options(a, step) : step_run_command(a, step));
 }
 
 static bool would_change_option(const struct apply *a, struct remote *p) {
@@ -116,15 +124,8 @@ static bool restart(struct apply *a, const struct step *step) {
 bool options_try(struct apply *a) {
     struct machine *m = &a->machine;
     if (a->fixed_names.count == 0 || m->index < 0 || a->options.no_local) return true;
-    bool ok = m->runner->prepare == NULL || m->runner->prepare(m);
     m->refuses_risks = !accepts_risks(a);
-    LAYOUT_FOR(p, &a->layout) {
-        struct deployment_options options = {0};
-        if (!ok || p->is_by_hand || p->machine != m->index) continue;
-        render_options(a->d, &a->layout, p, limits_memory_bytes(a->link.io), &options);
-        ok = machine_try_options(m, p, &options);
-        deployment_options_deinit(&options);
-    }
+    bool ok = edits_try(m, &a->layout);
     m->refuses_risks = false;
     return ok;
 }
@@ -149,14 +150,14 @@ static bool is_share(const struct apply *a, const char *name) {
 
 /* A shared value also reaches the servers that it is not compared on, whose included files may differ.
  * Afterwards a->link is connected to `current` again. */
-static enum data_risk risk_of_sharing(struct apply *a, const struct layout_process *current, const char *name,
-                                      const char *value) {
+static enum data_risk risk_of_sharing(struct apply *a, const struct layout_process *current,
+                                      const struct wanted *w, const char *name, const char *value) {
     enum data_risk highest = DATA_RISK_NONE;
     struct buf before = {0};
     LAYOUT_FOR(p, &a->layout) {
         if (p->kind != PROCESS_SERVER || p->state == LAYOUT_LEAVES || !observed_of(a, p)->answers) continue;
         if (apply_reach(a, p) && process_get_option(a, p, name, &before)) {
-            enum data_risk risk = data_risk_of(&a->link, name, value, buf_cstr(&before));
+            enum data_risk risk = outcome_risk(a, p, w, name, value, buf_cstr(&before));
             if (risk > highest) highest = risk;
         }
         process_require_link(a, p);
@@ -196,8 +197,9 @@ static void plan_withdrawal(struct apply *a, const struct layout_process *p, con
 
 static void plan_own(struct apply *a, const struct layout_process *p, enum stage stage, struct changes *own) {
     if (own->names.count == 0) return;
-    struct step *step = plan_add(a, stage, set_own_options, "On the %s %s, change %s.",
-                                 process_kind_name(p->kind), ADDRESS_OF(p).text, own->text.ptr);
+    struct step *step =
+        plan_add(a, stage, own->awaits_moves ? set_after_moves : set_own_options, "On the %s %s, change %s.",
+                 process_kind_name(p->kind), ADDRESS_OF(p).text, own->text.ptr);
     step->process = p;
     if (p->kind == PROCESS_SENTINEL)
         words_add(&step->words, "SENTINEL", "OPTIONS", "SET", NULL);
@@ -210,7 +212,8 @@ static void plan_own(struct apply *a, const struct layout_process *p, enum stage
 
 static void plan_shared(struct apply *a, enum stage stage, struct changes *shared) {
     if (shared->names.count == 0) return;
-    struct step *step = plan_add(a, stage, step_run_command, "On all servers, change %s.", shared->text.ptr);
+    struct step *step = plan_add(a, stage, shared->awaits_moves ? set_after_moves : step_run_command,
+                                 "On all servers, change %s.", shared->text.ptr);
     words_add(&step->words, "config", "set", NULL);
     add_pairs(step, shared);
     changes_deinit(shared);
@@ -383,14 +386,16 @@ static void compare_process(struct apply *a, struct comparison *found, const str
             note_fixed(a, found, p, name, false);
         } else if (scope == SCOPE_OWN || !is_planned_for_all(found, name)) {
             enum data_risk risk = scope == SCOPE_SHARED
-                                      ? risk_of_sharing(a, p, name, value)
-                                      : data_risk_of(&a->link, name, value, buf_cstr(&actual));
-            if (is_memory && disk == DISK_ABSORBS && risk == DATA_RISK_LOSS) risk = DATA_RISK_LOWER_LIMIT;
-            bool shrinks = loan == LOAN_EXCEEDED || (risk == DATA_RISK_LOSS && loan != LOAN_COVERED);
+                                      ? risk_of_sharing(a, p, w, name, value)
+                                      : outcome_risk(a, p, w, name, value, buf_cstr(&actual));
+            if (is_memory && risk != DATA_RISK_NONE && (disk == DISK_ABSORBS || loan == LOAN_COVERED))
+                risk = DATA_RISK_LOWER_LIMIT;
+            bool shrinks = loan == LOAN_EXCEEDED || risk == DATA_RISK_LOSS;
             bool is_late = risk != DATA_RISK_NONE;
             struct changes *changes = scope == SCOPE_SHARED ? &found->shared[is_late] : &own[is_late];
             changes_add(changes, name, value, shown_value(a, p->kind, name, value), buf_cstr(&actual));
             changes->shrinks |= shrinks;
+            changes->awaits_moves |= risk == DATA_RISK_UNTIL_MOVED && !shrinks;
             if (shrinks && is_memory) note_less_memory(a, p, loan, disk);
         }
     }
@@ -424,9 +429,20 @@ static void plan_restart(struct apply *a, const struct comparison *found) {
     buf_deinit(&machines);
 }
 
+/* The proxy does not inherit it: a limit that suits a server's few connections would refuse applications. */
+static void explain_maxclients(struct apply *a) {
+    if (deployment_option(a->d, PROCESS_SERVER, "maxclients") &&
+        !deployment_option(a->d, PROCESS_PROXY, "maxclients"))
+        plan_note(&a->notices,
+                  "'maxclients' under 'options' holds only for the servers. Applications connect "
+                  "to the proxy, so set their limit under 'proxy-options'.");
+}
+
 bool options_compare(struct apply *a) {
     struct comparison found = {0};
     bool ok = true;
+    loans_survey(a);
+    explain_maxclients(a);
     LAYOUT_FOR(p, &a->layout) {
         if (!ok || p->state == LAYOUT_LEAVES || !observed_of(a, p)->answers) continue;
         if (apply_reach(a, p)) {

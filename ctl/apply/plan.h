@@ -56,6 +56,7 @@ struct observed {
     bool answers;
     bool has_config_file;
     bool is_uncompared; /* it may be running, with passwords that are unknown */
+    int64_t used_bytes; /* of a server that shares `memory`; 0: unknown */
 };
 
 struct apply {

@@ -12,18 +12,18 @@
 #include "common/base/num.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/up_create.h"
-#include "ctl/commands/up_passwords.h"
 #include "ctl/commands/up_wait.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/all_cores.h"
 #include "ctl/deployment/children.h"
+#include "ctl/deployment/edits.h"
 #include "ctl/deployment/folder_changes.h"
 #include "ctl/deployment/history.h"
 #include "ctl/deployment/locate.h"
 #include "ctl/deployment/relocate.h"
 #include "ctl/deployment/retire.h"
-#include "ctl/deployment/transport.h"
 #include "ctl/deployment/units.h"
+#include "ctl/deployment/up_passwords.h"
 #include <stdio.h>
 #include <unistd.h>
 
@@ -243,24 +243,29 @@ static bool sets_no_password(struct ctl *c) {
                      c->deployment->path);
 }
 
+static bool check_edits(struct up *u, enum edits_way way) {
+    if (u->found.view.record.group_count == 0) history_recall(&u->history, u->c->link.io, u->machine.folder);
+    struct edits edits = {.way = way,
+                          .layout = &u->layout,
+                          .history = &u->history,
+                          .found = &u->found,
+                          .resets_passwords = u->resets_passwords};
+    return edits_check(&u->machine, &edits);
+}
+
 static int run_up(struct up *u, const struct up_options *options, int64_t timeout_ms) {
     struct machine *m = &u->machine;
-    if (!open_file(u, &options->all_cores) || !machine_init(m, u->c) || !read_folder(u, options->is_new) ||
-        !machine_check_options(m, &u->first))
+    if (!open_file(u, &options->all_cores) || !machine_init(m, u->c) || !read_folder(u, options->is_new))
         return ctl_fail("up", u->c->error);
     bool uses_children = options->foreground || options->detach || u->is_all_cores;
     if (!uses_children && geteuid() == 0 && m->runner == &units_runner && !m->runner->prepare(m))
         return ctl_fail("up", u->c->error);
-    if (u->c->dry_run) return show_layout(u);
+    if (u->c->dry_run) return check_edits(u, EDITS_BY_APPLY) ? show_layout(u) : ctl_fail("up", u->c->error);
     if (!machine_is_known(m)) return ctl_fail("this machine is unknown", u->c->error);
     if (!folder_changes_check(m, options->is_new)) return ctl_fail("up", u->c->error);
     look_around(u);
-    if (u->found.view.record.group_count == 0) history_recall(&u->history, u->c->link.io, m->folder);
-    if (!sets_no_password(u->c) || (u->found.missing.len && !transport_check(m, &u->layout)))
-        return ctl_fail("up", u->c->error);
-    if (!up_passwords_check(m, &u->layout, &u->found, u->resets_passwords))
-        return ctl_fail("up", u->c->error);
     if (uses_children) m->runner = &children_runner;
+    if (!sets_no_password(u->c) || !check_edits(u, EDITS_BY_START)) return ctl_fail("up", u->c->error);
     bool stays = options->foreground ||
                  (m->runner == &children_runner && !options->detach && !children_have_parent(m));
     if ((options->is_new && !existence_forget(m)) || (stays && !children_stay_in_foreground(m)) ||

@@ -4,6 +4,10 @@
 #include "common/metrics/info_text.h"
 #include <stdlib.h>
 
+int64_t data_risk_used_bytes(struct slice info) {
+    return info_text_int(info, "used_memory") - info_text_int(info, "mem_not_counted_for_evict");
+}
+
 enum data_risk data_risk_of(struct ctl_link *link, const char *name, const char *value, const char *before) {
     int64_t limit, former = strtoll(before, NULL, 10);
     if (strcasecmp(value, before) == 0) return DATA_RISK_NONE;
@@ -16,5 +20,5 @@ enum data_risk data_risk_of(struct ctl_link *link, const char *name, const char 
         (former && limit >= former))
         return DATA_RISK_NONE;
     struct slice info = ctl_reply_bytes(ctl_command(link, "INFO", "memory", NULL));
-    return info_text_int(info, "used_memory") > limit ? DATA_RISK_LOSS : DATA_RISK_LOWER_LIMIT;
+    return data_risk_used_bytes(info) > limit ? DATA_RISK_LOSS : DATA_RISK_LOWER_LIMIT;
 }

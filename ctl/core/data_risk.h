@@ -9,10 +9,13 @@
 /* In rising order. */
 enum data_risk {
     DATA_RISK_NONE,
-    DATA_RISK_LOWER_LIMIT, /* of memory or disk, and the data still fits */
+    DATA_RISK_LOWER_LIMIT, /* less memory, disk or saving, and the data is still safe */
+    DATA_RISK_UNTIL_MOVED, /* the data fits once new shards have their keys (ctl/apply/outcome.h) */
     DATA_RISK_LOSS,
 };
 
+/* By a server's INFO: the memory that counts towards its maxmemory. */
+int64_t data_risk_used_bytes(struct slice info);
 /* `link` is connected to the server, and `before` is the value that CONFIG GET prints there. */
 enum data_risk data_risk_of(struct ctl_link *link, const char *name, const char *value, const char *before);
 

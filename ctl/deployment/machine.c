@@ -350,7 +350,7 @@ static bool start_all(struct machine *m, const struct layout *l, struct processe
     }
     ok = ok && (list->count == 0 || machine_prepare(m));
     for (struct start *s = starts; ok && s < end; s++)
-        ok = make_disk_dir(m, s) && machine_try_options(m, s->process, &s->options);
+        ok = make_disk_dir(m, s) && machine_try_options(m, l, s->process, &s->options);
     for (struct start *s = starts; ok && s < end; s++)
         ok = configure(m, s) && forget_halt(m, &s->local);
     for (struct start *s = starts; ok && s < end; s++)

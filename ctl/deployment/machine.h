@@ -63,7 +63,7 @@ struct machine {
     uid_t owner; /* of the folders and files that are written; -1: the caller */
     gid_t group;
     bool has_silent_former_host; /* so that it costs only one timeout */
-    bool may_end_loans;          /* `apply` has checked what the servers have borrowed */
+    bool is_file_accepted;       /* `apply` has taken all its steps */
     bool refuses_risks;          /* machine_try_options also fails if a server reports a risk to its data */
     bool shares_output;          /* the processes write to the output of this torc-ctl */
 };
@@ -95,12 +95,14 @@ bool machine_check_options(struct machine *m, const struct layout *l);
 /* The first port of this kind in the note `first-ports`, or 0. */
 unsigned machine_noted_port(const struct machine *m, enum process_kind kind);
 /* Call it before these options become a process's configuration. Adds the marks (label.h). Fails if the
- * running process would not start with them, or not load its data. Keeps the former `maxmemory` in them if a
- * lower one could evict, and a former `maxdisk` that is higher. Empties them if a server is too busy for the
- * trial, and must keep its configuration.
- */
-bool machine_try_options(struct machine *m, const struct layout_process *p,
+ * running process would not start with them, or not load its data. Calls machine_keep_limits. Empties them if
+ * a server is too busy for the trial, and must keep its configuration. */
+bool machine_try_options(struct machine *m, const struct layout *l, const struct layout_process *p,
                          struct deployment_options *options);
+/* While an edit awaits `apply`, adds the limits and the persistence of the `old` configuration, where the new
+ * ones could cost data. */
+void machine_keep_limits(const struct machine *m, const struct layout *l, const struct layout_process *p,
+                         struct buf *old, struct deployment_options *options);
 /* Writes the configuration of this machine's processes, whether they stay, join or leave, starts those that
  * do not run, and waits until they answer. A taken port fails it before anything starts. */
 bool machine_start(struct machine *m, const struct layout *l);

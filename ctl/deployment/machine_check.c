@@ -70,6 +70,51 @@ static bool check_includes(struct machine *m, const struct layout *l) {
     return ok;
 }
 
+/* Whether only one process of a machine can have this value. Each has a working directory of its own. */
+static bool is_exclusive(enum process_kind kind, const struct deployment_option *o) {
+    if (strcmp(o->name, "view-port") == 0) return strcmp(o->value, "0") != 0;
+    return strcmp(o->name, "unixsocket") == 0 && kind != PROCESS_SENTINEL &&
+           (o->value[0] == '/' || strncmp(o->value, "../", 3) == 0);
+}
+
+static bool claim_listeners(struct machine *m, const struct layout_process *p, struct texts *claims) {
+    struct deployment_options all = {0};
+    struct local_process local;
+    struct buf claim = {0};
+    bool ok = true;
+    machine_process(m, p->kind, p->port, &local);
+    if (p->machine == m->index) includes_expand(m->deployment, p->kind, local.folder, &all);
+    const struct deployment_options *options =
+        p->machine == m->index ? &all : &m->deployment->options[p->kind];
+    for (unsigned i = 0; ok && i < options->count; i++) {
+        const struct deployment_option *o = &options->all[i];
+        if (!is_exclusive(p->kind, o) || o->value != deployment_options_find(options, o->name)) continue;
+        buf_clear(&claim);
+        buf_printf(&claim, "%d %s", p->machine, o->value);
+        ok = texts_find(claims, buf_slice(&claim)) == NULL ||
+             ctl_error(m->ctl,
+                       "%s:%u: several processes on %s would have the %s %s, and only one could start. %s",
+                       m->deployment->path, o->line, p->host, o->name, o->value,
+                       strcmp(o->name, "view-port") == 0
+                           ? "Set 'view' under 'ports' instead"
+                           : "Applications connect to the proxy, so put it only under 'proxy-options'");
+        texts_add(claims, buf_slice(&claim), 0);
+    }
+    deployment_options_deinit(&all);
+    buf_deinit(&claim);
+    return ok;
+}
+
+static bool check_listeners(struct machine *m, const struct layout *l) {
+    struct texts claims = {0};
+    bool ok = true;
+    LAYOUT_FOR(p, l) {
+        ok = ok && (p->machine < 0 || p->is_by_hand || claim_listeners(m, p, &claims));
+    }
+    texts_clear(&claims);
+    return ok;
+}
+
 static bool check_disk_shares(struct machine *m, const struct layout *l) {
     const struct deployment *d = m->deployment;
     for (unsigned i = 0; d->maxdisk_bytes && i < d->machine_count; i++) {
@@ -89,5 +134,5 @@ bool machine_check_options(struct machine *m, const struct layout *l) {
         is_checked[p->kind] = true;
         if (!check_process(m, l, p)) return false;
     }
-    return check_disk_shares(m, l) && check_includes(m, l);
+    return check_listeners(m, l) && check_disk_shares(m, l) && check_includes(m, l);
 }

@@ -1,14 +1,11 @@
 /* A process may restart at any moment, and then reads its torc.conf. So a new configuration is checked
  * against the data before it replaces the old one. */
-#include "common/base/mem.h"
 #include "common/base/num.h"
-#include "common/base/split.h"
-#include "common/conf/conf_managed.h"
 #include "common/io/io_private_file.h"
+#include "common/io/io_stream.h"
 #include "common/service/restart_check.h"
 #include "ctl/core/data_risk.h"
 #include "ctl/core/restart_verdict.h"
-#include "ctl/deployment/history.h"
 #include "ctl/deployment/includes.h"
 #include "ctl/deployment/label.h"
 #include "ctl/deployment/machine.h"
@@ -49,87 +46,6 @@ static void mark_override(const struct machine *m, const struct local_process *l
         ctl_say(m->ctl, "Notice: %s. %s uses the included value.\n", buf_cstr(&why), local->name);
     }
     buf_deinit(&why);
-}
-
-/* --- lower limits --- */
-
-static int64_t limit_bytes(const char *maxmemory) {
-    int64_t bytes;
-    return num_parse_memory(maxmemory, strlen(maxmemory), &bytes) && bytes ? bytes : INT64_MAX;
-}
-
-/* A policy that was set for the whole deployment overrides the file's. */
-static bool may_evict(const struct machine *m, const struct local_process *local) {
-    struct deployment_options all = {0};
-    includes_expand(m->deployment, PROCESS_SERVER, local->folder, &all);
-    const char *policy = deployment_options_find(&all, "maxmemory-policy");
-    struct buf shared = {0};
-    io_private_file_read(m->ctl->link.io, local->folder, "torc.shared", &shared);
-    bool may =
-        strstr(buf_cstr(&shared), "maxmemory-policy") || (policy && strcasecmp(policy, "noeviction") != 0);
-    buf_deinit(&shared);
-    deployment_options_deinit(&all);
-    return may;
-}
-
-static bool is_file_applied(const struct machine *m) {
-    struct history history = {0};
-    history_recall(&history, m->ctl->link.io, m->folder);
-    bool is_applied = !history.is_unfinished && history_age_of(&history, m->deployment) == HISTORY_LATEST;
-    history_deinit(&history);
-    return is_applied;
-}
-
-/* Only `apply` lowers a limit that evicts: it moves keys to new shards first, and asks if the rest does not
- * fit. With an unchanged file, a lower limit comes from a smaller machine, and must hold. */
-static void keep_memory_limit(const struct machine *m, const struct local_process *local,
-                              const struct buf *old, struct deployment_options *options) {
-    struct buf former = {0};
-    render_read_value(old, "maxmemory", &former);
-    for (unsigned i = 0; i < options->count; i++) {
-        if (strcmp(options->all[i].name, "maxmemory") != 0 ||
-            limit_bytes(options->all[i].value) >= limit_bytes(buf_cstr(&former)) || !may_evict(m, local) ||
-            is_file_applied(m))
-            continue;
-        mem_free(options->all[i].value);
-        options->all[i].value = mem_strdup(former.len ? buf_cstr(&former) : "0");
-    }
-    buf_deinit(&former);
-}
-
-/* Whatever the policy: a server that starts with too little disk loads the rest into memory. */
-static void keep_disk_limit(const struct machine *m, const struct buf *old,
-                            struct deployment_options *options) {
-    const char *limit = deployment_options_find(options, "maxdisk");
-    struct buf former = {0};
-    int64_t bytes = 0, former_bytes = 0;
-    render_read_value(old, "maxdisk", &former);
-    if (limit) num_parse_memory(limit, strlen(limit), &bytes);
-    if (num_parse_memory(former.ptr, former.len, &former_bytes) && bytes < former_bytes &&
-        !is_file_applied(m))
-        deployment_options_add(options, "maxdisk", buf_cstr(&former), 0); /* the last line wins */
-    buf_deinit(&former);
-}
-
-/* Likewise, only `apply` ends lending while a server of the machine has borrowed beyond the new limit. */
-static void keep_lending(const struct machine *m, const struct local_process *local, struct buf *old,
-                         struct deployment_options *options) {
-    const char *limit = deployment_options_find(options, "maxmemory");
-    if (m->may_end_loans || limit == NULL || deployment_options_find(options, CONF_LENDING_MARK) ||
-        strstr(buf_cstr(old), "\n" CONF_LENDING_MARK " ") == NULL || is_file_applied(m))
-        return;
-    struct buf ledger = {0};
-    bool is_needed = false;
-    io_private_file_read(m->ctl->link.io, local->folder, CONF_LEDGER_NAME, &ledger);
-    for (struct slice rest = buf_slice(&ledger); rest.len;) {
-        struct slice claim = slice_take_until(&rest, '\n');
-        int64_t bytes;
-        while (memchr(claim.ptr, ' ', claim.len))
-            slice_take_until(&claim, ' ');
-        is_needed |= num_parse_int64(claim.ptr, claim.len, &bytes) && bytes > limit_bytes(limit);
-    }
-    if (is_needed) deployment_options_add(options, CONF_LENDING_MARK, "yes", 0);
-    buf_deinit(&ledger);
 }
 
 /* --- the trial --- */
@@ -206,6 +122,30 @@ static bool passes_trial(struct trial *t) {
     return ok;
 }
 
+/* The process's own trial opens no port. */
+static bool can_listen(struct trial *t, const struct deployment_options *options, const char *port_name,
+                       const char *bind_name) {
+    const char *port = deployment_options_find(options, port_name),
+               *host = deployment_options_find(options, bind_name);
+    struct io_addr address;
+    struct buf present = {0};
+    if (port == NULL ||
+        io_addr_resolve(&address, host ? host : "127.0.0.1", (uint16_t)strtoul(port, NULL, 10)) != 0 ||
+        io_listen_check(&address) != EADDRINUSE)
+        return true;
+    const struct buf *reply = t->local.kind == PROCESS_SENTINEL
+                                  ? ctl_command(&t->link, "SENTINEL", "OPTIONS", "GET", port_name, NULL)
+                                  : ctl_command(&t->link, "CONFIG", "GET", port_name, NULL);
+    bool is_new =
+        ctl_field(ctl_reply_bytes(reply), port_name, &present)[0] && strcmp(buf_cstr(&present), port) != 0;
+    buf_deinit(&present);
+    return !is_new ||
+           ctl_error(t->m->ctl,
+                     "no configuration was changed, because %s needs the %s %s, which another process "
+                     "has. Stop that process, or change 'ports' in %s",
+                     t->local.name, port_name, port, t->m->deployment->path);
+}
+
 /* A process that does not listen may be failing at each start, which only the new configuration mends. */
 static void go_without_verdict(const struct trial *t, struct deployment_options *options) {
     bool keeps = t->local.kind == PROCESS_SERVER && !t->is_impossible;
@@ -215,7 +155,7 @@ static void go_without_verdict(const struct trial *t, struct deployment_options 
     if (keeps) deployment_options_deinit(options);
 }
 
-bool machine_try_options(struct machine *m, const struct layout_process *p,
+bool machine_try_options(struct machine *m, const struct layout *l, const struct layout_process *p,
                          struct deployment_options *options) {
     struct trial t = {.m = m};
     bool ok = true;
@@ -225,14 +165,11 @@ bool machine_try_options(struct machine *m, const struct layout_process *p,
     mark_override(m, &t.local, options);
     ctl_link_init_like(&t.link, &m->ctl->link);
     if (io_private_file_read(t.link.io, t.local.folder, MACHINE_CONF_NAME, &t.old) == 0) {
-        if (p->kind == PROCESS_SERVER && p->state != LAYOUT_JOINS) {
-            keep_memory_limit(m, &t.local, &t.old, options);
-            keep_disk_limit(m, &t.old, options);
-        }
-        keep_lending(m, &t.local, &t.old, options);
+        machine_keep_limits(m, l, p, &t.old, options);
         render_text(options, &t.text);
         if (!slice_eq(buf_slice(&t.old), buf_slice(&t.text)) && m->runner->is_running(m, &t.local)) {
-            ok = !log_in(&t, p) || passes_trial(&t);
+            ok = !log_in(&t, p) || (can_listen(&t, options, "metrics-port", "metrics-bind") &&
+                                    can_listen(&t, options, "view-port", "view-bind") && passes_trial(&t));
             if (ok && !t.is_answered) go_without_verdict(&t, options);
         }
     }

@@ -10,6 +10,7 @@
 #include "ctl/deployment/includes.h"
 #include "ctl/deployment/label.h"
 #include "ctl/deployment/locate.h"
+#include "ctl/deployment/stored_passwords.h"
 #include <errno.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -294,11 +295,82 @@ static bool survives_restart(struct machine *m, const struct layout *l, const st
                          c->folder->local.name, c->to.text);
     snprintf(p.host, sizeof(p.host), "%s", c->from.host);
     render_options(m->deployment, l, &p, limits_memory_bytes(m->ctl->link.io), &options);
-    bool ok = m->has_silent_former_host || (machine_prepare(m) && machine_try_options(m, &p, &options));
+    bool ok = m->has_silent_former_host || (machine_prepare(m) && machine_try_options(m, l, &p, &options));
     if (ok && options.count == 0)
         ok = ctl_error(m->ctl, "%s does not answer, so nothing was moved", c->folder->local.name);
     deployment_options_deinit(&options);
     return ok;
+}
+
+static bool has_metrics_port(const struct relocation *r, const struct change *c) {
+    const struct deployment *d = r->m->deployment;
+    struct address metrics = address_make(c->to.host, c->to.port + d->metrics_offset);
+    struct io_addr at;
+    for (unsigned i = 0; i < r->count; i++)
+        if (r->changes[i].from.port == c->to.port) return true; /* that process has it until it stops */
+    return d->metrics_offset == 0 || !resolve(&at, &metrics) || io_listen_check(&at) != EADDRINUSE ||
+           ctl_error(
+               r->m->ctl,
+               "%s cannot move its metrics to %s, which another process has. Stop that process, or change "
+               "'ports' in %s",
+               c->folder->local.name, metrics.text, d->path);
+}
+
+bool relocate_check(struct machine *m, const struct layout *l, const struct history *h) {
+    struct relocation r;
+    bool ok = true;
+    relocation_init(&r, m, l, h);
+    for (const struct change *c = r.changes; ok && c < r.changes + r.count; c++)
+        ok = can_change(&r, c) && has_metrics_port(&r, c) && survives_restart(m, l, c);
+    relocation_deinit(&r);
+    return ok;
+}
+
+/* An earlier `up` may have written a first password into the configuration of a process that runs without. */
+static bool runs_without_password(struct machine *m, const struct process_folder *f) {
+    struct ctl_link link;
+    if (m->has_silent_former_host) return false;
+    ctl_link_init_like(&link, &m->ctl->link);
+    link.login = (struct resp_credentials){0};
+    bool is_open = ctl_link_reach(&link, configured_address(m, f).text, REACH_MS);
+    ctl_link_deinit(&link);
+    return is_open;
+}
+
+/* What keeps a process that starts with the file from talking to this running one, or NULL. */
+static const char *changed_login(struct machine *m, const struct process_folder *f) {
+    const char *password = deployment_password(m->deployment, f->local.kind);
+    struct stored_passwords stored;
+    struct buf value = {0};
+    bool has_tls = strtoul(render_read_value(&f->conf, "tls-port", &value), NULL, 10) != 0;
+    buf_deinit(&value);
+    if (has_tls != (m->deployment->tls.cert_file != NULL)) return "TLS";
+    stored_passwords_read(&stored, m->ctl->link.io, f->local.folder, f->local.kind);
+    const struct acl_user *user = stored.users.list[0];
+    bool agrees = password ? !user->any_password && acl_user_accepts(user, slice_of(password)) &&
+                                 !runs_without_password(m, f)
+                           : user->any_password;
+    stored_passwords_deinit(&stored);
+    return agrees ? NULL : "the password";
+}
+
+bool relocate_check_logins(struct machine *m, const struct layout *l, const struct history *h) {
+    struct relocation r;
+    const char *changed = NULL;
+    relocation_init(&r, m, l, h);
+    PROCESS_FOLDERS_FOR(f, &r.folders) {
+        if (r.count && changed == NULL && f->local.kind != PROCESS_PROXY &&
+            m->runner->is_running(m, &f->local))
+            changed = changed_login(m, f);
+    }
+    relocation_deinit(&r);
+    return changed == NULL ||
+           ctl_error(
+               m->ctl,
+               "the file changes both addresses and %s, so the processes that move would be cut off from "
+               "the others. Nothing was changed. Make one edit at a time. Or else run 'torc-ctl down' on "
+               "all machines, and then 'torc-ctl up' on each",
+               changed);
 }
 
 /* --- changing --- */
@@ -380,9 +452,7 @@ bool relocate_prepare(struct machine *m, const struct layout *l, const struct hi
     bool ok = true;
     relocation_init(&r, m, l, h);
     print_note(&r, true, &note);
-    for (unsigned i = 0; ok && i < r.count; i++)
-        ok = can_change(&r, &r.changes[i]) && survives_restart(m, l, &r.changes[i]);
-    if (ok && (r.folders.count || (m->index >= 0 && machine_noted_port(m, PROCESS_SERVER))))
+    if (r.folders.count || (m->index >= 0 && machine_noted_port(m, PROCESS_SERVER)))
         ok = machine_prepare(m) && locate_remember(m, l) && stop_processes(&r) && rename_folders(&r) &&
              machine_write(m, m->folder, MACHINE_PORTS_NAME, buf_slice(&note));
     buf_deinit(&note);

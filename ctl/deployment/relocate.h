@@ -15,8 +15,12 @@ const char *relocate_due_host(struct machine *m, const struct layout *l, const s
  */
 bool relocate_is_due_at(const struct deployment *d, const struct layout *l, const struct history *h,
                         const struct layout_process *p, struct slice label);
-/* Stops the processes whose address the file has changed, and renames their folders for new ports. If a new
- * address cannot be used, it fails before anything stops. Compute the layout again afterwards. */
+/* Fails if processes move, and would start with other passwords or TLS than those that run. */
+bool relocate_check_logins(struct machine *m, const struct layout *l, const struct history *h);
+/* Fails if a new address cannot be used, or if a server would lose its data on the way. */
+bool relocate_check(struct machine *m, const struct layout *l, const struct history *h);
+/* After both checks: stops the processes whose address the file has changed, and renames their folders for
+ * new ports. Compute the layout again afterwards. */
 bool relocate_prepare(struct machine *m, const struct layout *l, const struct history *h);
 /* Notes from which ports the processes are numbered, unless that is noted. Call it before a record's members
  * start. */

@@ -1,7 +1,6 @@
 /* A start gives each process the passwords of the files. That is refused if it would revive a revoked
  * password, drop one that was set at run time, or cut the process off from those that run. */
-#include "ctl/commands/up_passwords.h"
-#include "ctl/commands/up_report.h"
+#include "ctl/deployment/up_passwords.h"
 #include "ctl/deployment/acl_file.h"
 #include "ctl/deployment/history.h"
 #include "ctl/deployment/stored_passwords.h"
@@ -108,7 +107,8 @@ static bool may_change(struct machine *m, const struct change *change, const str
 }
 
 bool up_passwords_check(struct machine *m, const struct layout *l, const struct existence *found,
-                        bool resets) {
+                        enum up_passwords_occasion occasion) {
+    bool resets = occasion == UP_PASSWORDS_RESET;
     struct history here = {0}, live = {0};
     const struct history *current = found->view.record.group_count ? &live : &here;
     history_recall(&here, m->ctl->link.io, m->folder);
@@ -117,6 +117,7 @@ bool up_passwords_check(struct machine *m, const struct layout *l, const struct 
     m->ctl->deployment->sends_last_password = history_has_passwords(current, m->deployment);
     LAYOUT_FOR(p, l) {
         struct change change = change_of(m, p);
+        change.is_running &= occasion != UP_PASSWORDS_RESTART;
         ok = ok && may_change(m, &change, found, history_has_passwords(&here, m->deployment), resets);
     }
     history_deinit(&here);
