@@ -15,7 +15,6 @@
 
 #define SWEEP_US       25000
 #define BEAT_US        100000 /* interval between a Torc server's heartbeats */
-#define TIMEOUT_MS     180000
 #define PUSH_RETRY_US  1000000
 #define VOTE_REPEAT_US 1000000
 #define BEHIND_US      3000000                        /* time that a new primary gets to start its epoch */
@@ -221,7 +220,7 @@ void watch_record(struct controller *c, const struct record *before) {
         if (!sentinels) memset(w->votes, 0, sizeof(w->votes));
         if (w->renewed_us == 0) w->renewed_us = c->started_us; /* it may have renewed until the restart */
         if (w->last_us == 0) w->last_us = c->now_us;
-        w->timeout_us = setting_us(g, "failover-timeout", TIMEOUT_MS);
+        w->timeout_us = setting_us(g, "failover-timeout", FAILOVER_TIMEOUT_MS);
         w->quorum = (unsigned)standby_limit_quorum(
             &c->record, record_setting_number(g, "quorum", c->record.sentinel_count / 2 + 1));
         w->member_count = g->member_count;

@@ -445,7 +445,12 @@ static int64_t step_detach(struct failover *f, int64_t now_us) {
     bool has_proof = quorum && best_candidate(f, true, &(struct member_position){0});
     int64_t standby_us = standby_wait_until_us(f, &data, has_proof, is_empty(f, &data));
     if (standby_us > until_us) until_us = standby_us;
-    if (f->hold) return INT64_MAX;
+    if (f->hold || until_us == INT64_MAX) return INT64_MAX;
+    int64_t boot_us = forced ? 0 : hold_boot_deadline_us(f, chosen, &data);
+    if (now_us < boot_us) {
+        f->hold = HOLD_BOOTING;
+        return boot_us;
+    }
     if (now_us < until_us) return until_us;
     if (forced && f->standby_data == STANDBY_HAS_MORE) {
         f->standby = STANDBY_ELIGIBLE;
@@ -454,7 +459,7 @@ static int64_t step_detach(struct failover *f, int64_t now_us) {
     if (proven) rule_assert_promotable(f, &data);
     if (!quorum || chosen->standby || f->standby_data == STANDBY_MAY_HAVE_MORE || hold ||
         hold_may_lack_writes(f, &data)) {
-        f->promotion.loss = forced ? LOSS_FORCED : LOSS_CRASH;
+        f->promotion.loss = forced ? LOSS_FORCED : boot_us ? LOSS_TIMEOUT : LOSS_CRASH;
         f->promotion.offset = data.offset;
     }
     f->promotion.lacks_replicas = chosen->standby && f->acks && live_standby_members(f) <= f->acks;
@@ -560,6 +565,7 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
     f->has_led = g->run[0] != '\0';
     f->stopped_at = hold_stop_position(g, RECORD_STOPPED_AT);
     f->reached = hold_stop_position(g, RECORD_REACHED);
+    f->boot_wait_us = hold_boot_wait_us(g);
     f->fence_quorum = rule_fence_quorum(g, last->promised);
     f->zone_quorum = rule_zone_quorum(g);
     f->configuration_since_us = configuration_since_us;
@@ -668,6 +674,7 @@ void failover_record(struct failover *f, const struct record *r, int64_t now_us)
         end(f, "the group or the sentinels changed");
     else
         learn_confirmations(f, g);
+    if (g) f->boot_wait_us = hold_boot_wait_us(g);
     advance(f, now_us);
 }
 

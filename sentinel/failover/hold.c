@@ -3,6 +3,7 @@
  * needs no sentinel. */
 #include "sentinel/failover/hold.h"
 #include "sentinel/failover/rules.h"
+#include "sentinel/record/defaults.h"
 #include <stdlib.h>
 
 struct member_position hold_stop_position(const struct record_group *g, const char *name) {
@@ -65,4 +66,35 @@ bool hold_may_lack_writes(const struct failover *f, const struct member_position
     bool has_restarted = data->completeness == DATA_UNCERTAIN || data->history != HISTORY_NONE;
     return has_restarted && f->fence_quorum == 0 && !f->awaits_all && !f->stopped_at.offset &&
            !has_witness(f);
+}
+
+/* --- after a crash of all members --- */
+
+int64_t hold_boot_wait_us(const struct record_group *g) {
+    int64_t ms = record_setting_number(g, "failover-timeout", FAILOVER_TIMEOUT_MS);
+    return ms < INT64_MAX / 2000 ? ms * 1000 : INT64_MAX / 2;
+}
+
+/* A sentinel that has kept running knows how far a replica had come that left before the primary. */
+static bool may_have_newer_files(const struct failover *f, unsigned index,
+                                 const struct member_position *data) {
+    const struct failover_member *m = &f->members[index];
+    if (m->away || m->standby || is_back(m) || (m->run[0] && !m->guarded)) return false;
+    if (index == f->primary) return true;
+    bool left_earlier =
+        m->state == MEMBER_SILENT && f->last.epoch == f->promotion.epoch && !(f->last.linked >> index & 1);
+    return m->priority && !(left_earlier && m->offset <= data->offset);
+}
+
+int64_t hold_boot_deadline_us(const struct failover *f, const struct failover_member *chosen,
+                              const struct member_position *data) {
+    bool is_missing = false, is_loading = false;
+    /* A restarted member stays fenced until it has caught up with a primary. */
+    if (!f->has_led || chosen->state != MEMBER_FENCED || !hold_may_lack_writes(f, data)) return 0;
+    for (unsigned i = 0; i < f->member_count; i++) {
+        if (!may_have_newer_files(f, i, data)) continue;
+        is_missing = true;
+        is_loading |= f->members[i].state == MEMBER_FENCED && f->members[i].reported;
+    }
+    return is_missing ? rule_awaits_files_until_us(is_loading, f->phase_us + f->boot_wait_us) : 0;
 }

@@ -1,6 +1,6 @@
 /* Decides whether a failover must leave the group without a primary, because its best candidate lacks
  * writes that are in another member's files, or were in files that are lost. Only that member's return, or a
- * forced failover, ends a hold. A crash causes one only while a replica has dropped its data. */
+ * forced failover, ends a hold. The hold after a crash of all members also has a deadline. */
 #ifndef TORC_SENTINEL_FAILOVER_HOLD_H
 #define TORC_SENTINEL_FAILOVER_HOLD_H
 
@@ -14,5 +14,10 @@ enum failover_hold hold_reason(const struct failover *f, const struct member_pos
 bool hold_awaits_dropped(const struct failover *f, const struct member_position *data);
 /* Whether a candidate that has restarted, in a group without acks, may lack acknowledged writes. */
 bool hold_may_lack_writes(const struct failover *f, const struct member_position *data);
+/* The time that members get to return after a crash of all: the group's failover-timeout. */
+int64_t hold_boot_wait_us(const struct record_group *g);
+/* Until when the candidate waits for members that may have newer files; 0 if there is no such member. */
+int64_t hold_boot_deadline_us(const struct failover *f, const struct failover_member *chosen,
+                              const struct member_position *data);
 
 #endif

@@ -84,6 +84,10 @@ bool rule_needs_lost_files(const struct member_position *primary, const struct m
     return primary->history == HISTORY_FILES_LOST && (best->history != HISTORY_NONE || best->offset == 0);
 }
 
+int64_t rule_awaits_files_until_us(bool is_loading, int64_t boot_deadline_us) {
+    return is_loading ? INT64_MAX : boot_deadline_us;
+}
+
 bool rule_takes_part(bool is_standby) {
     return !is_standby;
 }

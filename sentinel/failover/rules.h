@@ -52,6 +52,9 @@ bool rule_may_be_outlived(const struct member_position *data);
 bool rule_is_witness(const struct member_position *data, bool is_primary, uint64_t epoch);
 /* Without a witness, neither a stopped nor an empty member can replace the primary's lost files. */
 bool rule_needs_lost_files(const struct member_position *primary, const struct member_position *best);
+/* After a crash of all members, any of them may have the newest files. One that is missing gets time to boot,
+ * and one that is loading gets as long as it needs. */
+int64_t rule_awaits_files_until_us(bool is_loading, int64_t boot_deadline_us);
 /* A standby member acknowledges no write and renews no lease. So its fence and its report prove nothing, and
  * it is no candidate. */
 bool rule_takes_part(bool is_standby);

@@ -68,8 +68,9 @@ struct failover {
     struct last_heartbeat last;
     struct member_position stopped_at, reached; /* hold_stop_position */
     enum failover_hold hold;
-    bool has_led; /* the record names a run, so the primary is a Torc server that has served */
-    bool forced;  /* it was started as FAILOVER_FORCED, whatever `kind` is now */
+    int64_t boot_wait_us; /* hold_boot_wait_us */
+    bool has_led;         /* the record names a run, so the primary is a Torc server that has served */
+    bool forced;          /* it was started as FAILOVER_FORCED, whatever `kind` is now */
     int64_t configuration_since_us, began_us, phase_us, retry_us, due_us;
     int64_t straggler_wait_us, forced_stop_us, handover_timeout_us; /* with the round trips between sites */
     bool propose, end_due;

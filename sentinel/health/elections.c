@@ -3,6 +3,19 @@
 #include "sentinel/health/health.h"
 #include <stdlib.h>
 
+static const char *explain_loss(const struct record_group *g, const char *cause) {
+    if (strcmp(cause, " forced") == 0)
+        return "That failover was forced while members or their files were missing.";
+    if (strcmp(cause, " timeout") == 0)
+        return "Its servers had crashed, and not all were back in time. A late server may have more writes "
+               "in its files, and sets them aside when it returns.";
+    if (g->member_count == 1) return "Its only server had ended without saving its data.";
+    if (record_active_replicas(g) + 1 < g->member_count)
+        return "Several servers had crashed, and the main site's best copy was promoted. No standby server "
+               "had reported more.";
+    return "Several servers had crashed or dropped their data, and the best available copy was promoted.";
+}
+
 static void check_possible_loss(const struct record_group *g, struct findings *out) {
     const char *note = record_setting(g, RECORD_POSSIBLE_LOSS);
     char *rest;
@@ -10,16 +23,7 @@ static void check_possible_loss(const struct record_group *g, struct findings *o
     unsigned long long epoch = strtoull(note, &rest, 10), offset = strtoull(rest, &rest, 10);
     findings_add(out, FINDING_NOTICE, g->name,
                  "%s may have lost acknowledged writes: those after offset %llu, where epoch %llu began. %s",
-                 g->name, offset, epoch,
-                 strcmp(rest, " forced") == 0
-                     ? "That failover was forced while members or their files were missing."
-                 : g->member_count == 1 ? "Its only server had ended without saving its data."
-                 : record_active_replicas(g) + 1 < g->member_count
-                     ? "Several servers had crashed, and the main site's best copy was promoted. No standby "
-                       "server had reported more."
-                     : "Several servers had crashed or dropped their data, and the best copy was promoted. "
-                       "It lacks only writes "
-                       "that are on none of the members' disks.");
+                 g->name, offset, epoch, explain_loss(g, rest));
 }
 
 static void check_extra_time(const struct health *h, const struct record_group *g, struct findings *out) {

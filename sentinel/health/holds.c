@@ -1,4 +1,6 @@
-/* Explains why a group stays without a primary after a stop or a loss of files (sentinel/failover/hold.h). */
+/* Explains why a group stays without a primary after a stop, a crash or a loss of files
+ * (sentinel/failover/hold.h). */
+#include "sentinel/failover/hold.h"
 #include "sentinel/health/health.h"
 
 static bool is_missing(const struct health *h, const struct record_member *m) {
@@ -7,11 +9,12 @@ static bool is_missing(const struct health *h, const struct record_member *m) {
            (s == NULL || !server_is_up(s) || slice_is(server_info_field(&s->info, "loading"), "1"));
 }
 
-/* The primary alone is enough, if it comes back with its files. */
-static void list_awaited(const struct health *h, const struct record_group *g, struct buf *out) {
+/* After an orderly stop the primary alone is enough, if it comes back with its files. */
+static void list_awaited(const struct health *h, const struct record_group *g, enum failover_hold hold,
+                         struct buf *out) {
     const struct record_member *primary = record_primary(g);
     for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
-        if (is_missing(h, m) && (m == primary || !is_missing(h, primary)))
+        if (is_missing(h, m) && (hold == HOLD_BOOTING || m == primary || !is_missing(h, primary)))
             buf_printf(out, "%s%s:%u", out->len ? " and " : "", m->host, m->port);
 }
 
@@ -24,6 +27,17 @@ static void report_outlived(const struct record_group *g, const char *awaited, s
         "Start it%s, and let it load its files. "
         "Only if it cannot come back, run 'torc-ctl failover %s --force': those writes are then lost.",
         out->has_file ? " with 'torc-ctl up' on its machine" : "", g->name);
+}
+
+static void report_booting(const struct record_group *g, const char *awaited, struct findings *out) {
+    findings_add(out, FINDING_NOT_SERVING, g->name,
+                 "%s waits for %s, which may have the newest files after a crash. It waits up to %lld s in "
+                 "all, or longer while a server loads its files.",
+                 g->name, awaited, (long long)(hold_boot_wait_us(g) + 999999) / 1000000);
+    findings_fix(out,
+                 "Start each missing server%s. To end the wait now, run 'torc-ctl failover %s --force': "
+                 "writes that only those files have are then lost.",
+                 out->has_file ? " with 'torc-ctl up' on its machine" : "", g->name);
 }
 
 static void report_lost_files(const struct record_group *g, const char *awaited, struct findings *out) {
@@ -58,11 +72,13 @@ bool health_report_hold(const struct health *h, const struct record_group *g, st
     if (hold == HOLD_NONE) return false;
     struct buf awaited = {0};
     unsigned count = out->count;
-    list_awaited(h, g, &awaited);
+    list_awaited(h, g, hold, &awaited);
     if (hold == HOLD_FILES_LOST)
         report_lost_files(g, buf_cstr(&awaited), out);
     else if (hold == HOLD_DROPPED)
         report_dropped(h, g, out);
+    else if (awaited.len && hold == HOLD_BOOTING)
+        report_booting(g, buf_cstr(&awaited), out);
     else if (awaited.len)
         report_outlived(g, buf_cstr(&awaited), out);
     buf_deinit(&awaited);

@@ -584,9 +584,11 @@ bool record_prove_zones(struct record *r, const char *group, uint64_t epoch, uin
 /* --- the end of a failover --- */
 
 static void note_possible_loss(struct record_group *g, const struct record_promotion *p) {
+    static const char *const causes[] = {
+        [LOSS_CRASH] = "crash", [LOSS_FORCED] = "forced", [LOSS_TIMEOUT] = "timeout"};
     char text[64];
     snprintf(text, sizeof(text), "%llu %llu %s", (unsigned long long)g->epoch, (unsigned long long)p->offset,
-             p->loss == LOSS_FORCED ? "forced" : "crash");
+             causes[p->loss]);
     put_setting(g, RECORD_POSSIBLE_LOSS, text);
 }
 

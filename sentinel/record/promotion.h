@@ -10,7 +10,7 @@ struct record_promotion {
     char run[RECORD_ID_LEN + 1];            /* the run that reported its position; "" for a real Redis */
     char primary[RECORD_ID_LEN + 1];        /* the next primary; naming the current one confirms it */
     /* Whether the next primary may lack acknowledged writes, and if so why, and where its stream ends. */
-    enum { LOSS_NONE, LOSS_CRASH, LOSS_FORCED } loss;
+    enum { LOSS_NONE, LOSS_CRASH, LOSS_FORCED, LOSS_TIMEOUT } loss;
     uint64_t offset;
     bool lacks_replicas; /* it is a standby member, and too few others answer for `acks` */
 };

@@ -16,7 +16,6 @@
 #include "sentinel/record/defaults.h"
 
 #define GROUP_NAME_MAX      255
-#define FAILOVER_TIMEOUT_MS 180000
 #define CONNECT_ROUND_TRIPS 5 /* for TCP, TLS, the login and a first reply */
 #define SENTINEL_ID_LEN     40
 

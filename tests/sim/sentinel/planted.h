@@ -39,6 +39,7 @@ enum plant {
     PLANT_FIRST_BACK_LEADS,   /* a stopped member leads without those that outlived it */
     PLANT_STOPPED_WITNESS,    /* a replica that was stopped vouches for the end of the epoch */
     PLANT_IGNORES_LOST_FILES, /* an older copy silently replaces the primary's lost files */
+    PLANT_NO_TIME_TO_BOOT,    /* after a power cut, the first members to return elect a primary */
     PLANT_ANY_GENERATION,     /* a server promises a lower generation */
     PLANT_OBEYS_LOWER,        /* a server obeys sentinels below its promise */
     PLANT_LINKS_ACROSS,       /* a replica links to a primary of another generation */

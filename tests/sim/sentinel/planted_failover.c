@@ -111,6 +111,8 @@ PLANTED_RULE(bool, rule_is_witness, (const struct member_position *data, bool is
 PLANTED_RULE(bool, rule_needs_lost_files,
              (const struct member_position *primary, const struct member_position *best), (primary, best),
              PLANT_IGNORES_LOST_FILES, false)
+PLANTED_RULE(int64_t, rule_awaits_files_until_us, (bool is_loading, int64_t boot_deadline_us),
+             (is_loading, boot_deadline_us), PLANT_NO_TIME_TO_BOOT, 0)
 
 SKIP_WHEN_PLANTED(rule_assert_renewable, (uint64_t epoch, uint64_t fence_epoch, uint64_t record_epoch),
                   (epoch, fence_epoch, record_epoch))
