@@ -36,6 +36,8 @@ const struct ctl_command ctl_commands[] = {
     {"failover", ctl_failover, 1, 2, CTL_NEEDS_SENTINEL,
      "failover group\tpromote a replica without losing writes\n"
      "failover group --force\tpromote even if acknowledged writes may be lost\n"},
+    {"spread", ctl_spread, 0, 0, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN,
+     "spread\teven out the primaries over the machines, with the fewest planned failovers\n"},
     {"acks", ctl_acks, 2, 3, CTL_NEEDS_SENTINEL,
      "acks group number\tset how many replicas must have a write before it is acknowledged\n"
      "  --other-zone\tcount only replicas outside the primary's zone\n"

@@ -67,6 +67,7 @@ void migrate_run(struct call *call);                                        /* S
 void own_options_run(struct call *call);                                    /* SENTINEL OPTIONS … */
 void pin_run(struct call *call);                                            /* SENTINEL PIN … */
 void recover_run(struct call *call);                                        /* SENTINEL RECOVER … */
+void spread_run(struct call *call);                                         /* SENTINEL SPREAD … */
 void client_command_run(struct call *call, const struct command_spec *sub); /* CLIENT … */
 void health_command(struct call *call);                                     /* SENTINEL HEALTH */
 void health_ckquorum(struct call *call);                                    /* SENTINEL CKQUORUM */

@@ -475,6 +475,8 @@ const struct sentinel_command deployment_commands[] = {
      "Start, show or cancel a plan that moves slots with their keys."},
     {"pin", -3, pin_run, "ADD|REMOVE <prefix*|db2> [<max-wait-ms>] | STATUS",
      "Begin to pin keys to one slot or to unpin them, or show the progress."},
+    {"spread", -2, spread_run, "[<member-id>]",
+     "Plan the handovers that even out the primaries, or begin one."},
     {"sites", 2, cmd_sites, "", "List the sites with their servers, round trips and lag."},
     {"home", -4, cmd_home, "<group> <site> [ONLY]",
      "Set the site of the group's primary, or of all its members; \"\" for none."},

@@ -175,7 +175,7 @@ bool controller_is_first(const struct controller *c);
 /* --- planned handovers (handover_gate.c) --- */
 
 enum handover_cause {
-    HANDOVER_OPTIONAL,   /* a return home: it disturbs no operation */
+    HANDOVER_OPTIONAL,   /* a return home, or `torc-ctl spread`: it disturbs no operation */
     HANDOVER_REQUESTED,  /* SENTINEL FAILOVER, or a switch of sites: it ends no import or restore */
     HANDOVER_BY_PRIMARY, /* BYE: the primary stops in any case, or has checked its own operations for FAILOVER
                           */
@@ -184,6 +184,8 @@ enum handover_cause {
 /* Like controller_failover with FAILOVER_PLANNED, whose cause is HANDOVER_REQUESTED. */
 bool controller_hand_over(struct controller *c, const char *group, enum handover_cause cause,
                           const char *target, int64_t now_us, struct buf *why);
+/* Whether an optional handover to this recorded member could begin now, and leave its group able to write. */
+bool controller_may_hand_over(const struct controller *c, const char *member_id, struct buf *why);
 /* Call with each INFO of a member. It shows the long operations, and what the member's writes need. */
 void controller_member_info(struct controller *c, const char *member_id, struct slice info);
 /* If so, appends a clause that names the operation. */

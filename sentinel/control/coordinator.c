@@ -251,6 +251,16 @@ bool controller_hand_over(struct controller *c, const char *group, enum handover
     return request(c, group, FAILOVER_PLANNED, cause, target, now_us, why);
 }
 
+bool controller_may_hand_over(const struct controller *c, const char *member_id, struct buf *why) {
+    const struct watched_member *m = map_get(&c->members, slice_of(member_id));
+    const struct watched_group *w = &c->groups[m->group];
+    if (w->failover || needed_since_us(c, w) || watch_primary(c, w)->down) {
+        buf_append_str(why, "a failover is due or in progress");
+        return false;
+    }
+    return handover_is_admitted(c, w, HANDOVER_OPTIONAL, member_id, why) && handover_keeps_writes(c, m, why);
+}
+
 void controller_abort_failover(struct controller *c, const char *group, int64_t now_us) {
     struct watched_group *w = watch_group(c, group);
     if (w == NULL) return;

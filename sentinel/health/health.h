@@ -85,6 +85,13 @@ health_group_check check_home;
 health_deployment_check check_slot_owners, check_plan;
 health_group_check check_group_slots, check_transactions, check_wanted_pin;
 
+/* --- spread.c --- */
+struct spread_plan;
+health_deployment_check check_spread;
+/* Initialises *p with the best plan whose handovers could begin now, with the groups in the record's order.
+ * If it had to do without a member that is not ready, appends a clause about that to *obstacle. */
+void health_plan_spread(const struct health *h, struct spread_plan *p, struct buf *obstacle);
+
 /* --- zones.c --- */
 health_deployment_check check_losses;
 health_group_check check_other_zone;
