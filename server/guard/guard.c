@@ -273,6 +273,7 @@ void guard_ready(struct guard *g) {
     must(!managed || repl_is_replica(g->parts.repl)); /* a restarted member never resumes as a primary */
     guard_state_change(&g->state, managed ? GUARD_FENCED_REPLICA : GUARD_UNMANAGED);
     if (g->store.next.member[0] == 0) return;
+    if (managed) guard_restore_stream(g);
     if (managed) g->data_complete = files_are_complete(g);
     g->store.next.clean = false;  /* a crash from now on may lose writes */
     guard_store_write(&g->store); /* on_stored then applies the record */
@@ -308,6 +309,7 @@ static void write_info(struct buf *out, void *module) {
     buf_printf(out, "guard_group:%s\r\nguard_state:%s\r\nguard_epoch:%llu\r\nguard_record_version:%llu\r\n",
                g->group ? g->group->name : "", member_state_name(guard_member_state(g)),
                (unsigned long long)guard_min_epoch(g), (unsigned long long)g->record.version);
+    buf_printf(out, "guard_priority:%d\r\n", g->parts.repl->conf.priority);
     buf_printf(out, "guard_serving:%d\r\n", !g->unavailable);
     if (g->state == GUARD_PRIMARY_EXPIRED) buf_append_str(out, "guard_lease:expired\r\n");
     const struct repl *r = g->parts.repl;

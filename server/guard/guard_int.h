@@ -26,6 +26,9 @@ bool guard_replica_counts(const struct guard *g, const struct replica *replica);
 /* The number of replicas that every promised write is on, for heartbeats; 0: none is promised. */
 unsigned guard_promised_replicas(struct guard *g);
 /* --- stops.c --- */
+/* Gives the loaded stream what the data files lack: its earlier ids, and the end of its writes. Without them,
+ * members could not tell that a full sync after an orderly stop discards nothing. */
+void guard_restore_stream(struct guard *g);
 enum member_history guard_history(const struct guard *g);
 /* Brings the history in the store's `next` up to date. Returns whether that has to be written. */
 bool guard_update_history(struct guard *g);

@@ -41,6 +41,15 @@ void guard_check_files(struct guard *g) {
     if (next->has_files && is_missing && next->saved_offset == 0) next->saved_offset = p->loaded.offset + 1;
 }
 
+void guard_restore_stream(struct guard *g) {
+    const struct durable_state *k = &g->store.now;
+    struct repl_stream *s = &g->parts.repl->stream;
+    bool is_at_stop = k->clean && s->applied == k->clean_offset && strcmp(s->id, k->stream) == 0;
+    s->lineage = k->lineage;
+    if (is_at_stop && k->saved_offset && k->saved_offset < s->applied)
+        repl_stream_note_control(s, k->saved_offset);
+}
+
 /* A snapshot that a client has asked for is meant to be loaded, as in Redis. */
 static enum current_files current_files(const struct guard *g) {
     enum current_files before = g->store.next.files;
@@ -129,6 +138,7 @@ void guard_mark_clean_shutdown(struct guard *g) {
     bool ends_at_snapshot =
         !repl_is_replica(g->parts.repl) && !g->parts.aof->conf.appendonly && final_offset(g);
     next->stopped = true;
+    next->lineage = g->parts.repl->stream.lineage;
     if (g->stop_offset && !guard_has_lost_files(g)) {
         next->saved_offset = g->stop_offset;
         memcpy(next->stream, saved_stream(g), STREAM_ID_LEN);

@@ -18,6 +18,7 @@
  *      #current <number>     enum current_files
  *      #origin <id>
  *      #stream <id>
+ *      #lineage <id> <end>   one line for each entry
  *      move-logs "<text>"    not a comment, because an older release would start without their keys
  *      founding "<text>"     the bootstrap record
  *      record "<text>"
@@ -123,6 +124,8 @@ void durable_state_print(const struct durable_state *k, struct buf *out) {
     if (k->files) buf_printf(out, "#current %d\n", (int)k->files);
     if (k->origin[0]) buf_printf(out, "#origin %s\n", k->origin);
     if (k->stream[0]) buf_printf(out, "#stream %s\n", k->stream);
+    for (const struct lineage_entry *e = k->lineage.entries; e < k->lineage.entries + k->lineage.count; e++)
+        buf_printf(out, "#lineage %s %llu\n", e->id, (unsigned long long)e->end);
     if (k->move_logs.len) buf_append_str(out, MOVE_LOGS_NOTE);
     put_text(out, "move-logs", &k->move_logs);
     put_text(out, "founding", &k->bootstrap);
@@ -148,11 +151,19 @@ static bool parse_files(struct slice value, enum current_files *out) {
     return true;
 }
 
+static bool parse_lineage(struct slice id, struct slice end, struct lineage *out) {
+    if (out->count == LINEAGE_IDS_MAX) return false;
+    struct lineage_entry *entry = &out->entries[out->count++];
+    return parse_id(id, entry->id, STREAM_ID_LEN) && num_parse_uint64(end.ptr, end.len, &entry->end);
+}
+
 static bool parse_line(struct durable_state *k, const struct conf_line *line) {
     if (line->count == 3 && slice_is(line->word[0], "backup")) {
         buf_append_slice(&k->backup, line->word[2]);
         return num_parse_uint64(line->word[1].ptr, line->word[1].len, &k->backup_digest);
     }
+    if (line->count == 3 && slice_is(line->word[0], "lineage"))
+        return parse_lineage(line->word[1], line->word[2], &k->lineage);
     if (line->count != 2) return false;
     struct slice name = line->word[0], value = line->word[1];
     if (slice_is(name, "refused")) return num_parse_uint64(value.ptr, value.len, &k->fence_epoch);
@@ -179,7 +190,7 @@ static bool parse_line(struct durable_state *k, const struct conf_line *line) {
 
 static bool is_newer_line(struct slice line) {
     static const char *const starts[] = {"#backup ",  "#files ",  "#stopped ", "#saved ",
-                                         "#current ", "#origin ", "#stream "};
+                                         "#current ", "#origin ", "#stream ",  "#lineage "};
     for (size_t i = 0; i < sizeof(starts) / sizeof(*starts); i++)
         if (line.len > strlen(starts[i]) && memcmp(line.ptr, starts[i], strlen(starts[i])) == 0) return true;
     return false;

@@ -9,6 +9,7 @@
 #include "server/guard/state_file.h"
 #include "server/persist/files/origin.h"
 #include "server/persist/files/stream_point.h"
+#include "server/repl/core/lineage.h"
 
 #define GUARD_ANY_DATA 1 /* a `saved_offset` that only an empty server does not reach */
 
@@ -35,6 +36,7 @@ struct durable_state {
     enum current_files files;
     char origin[ORIGIN_ID_CHARS + 1]; /* of its files when it last caught up or led; "": unknown */
     char stream[STREAM_ID_LEN + 1];   /* the replication id of `saved_offset`; "": unknown */
+    struct lineage lineage;           /* of its stream, at its last orderly stop */
     struct buf record, bootstrap;     /* as text; empty: none */
     struct generation promise;        /* a promised generation above the record's; zero: none */
     struct buf backup;      /* the whole record, if `record` leaves out some groups; it may be older */

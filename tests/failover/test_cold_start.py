@@ -1,7 +1,7 @@
-"""A deployment is stopped cleanly, and started again."""
+"""A deployment is stopped cleanly or loses power, and is started again."""
 import pytest
 
-from lib import GROUP, ROOT, Counters, Deployment, wait_until
+from lib import GROUP, ROOT, Counters, Deployment, succeeds, wait_until
 
 
 def offset(server):
@@ -67,6 +67,46 @@ def test_signal_to_all_at_once_loses_no_write(sandbox, options):
             node.start()
         counters.wait_for_progress()
     counters.assert_nothing_lost()
+
+
+@pytest.mark.parametrize("options", [["--save", "3600 1"], ["--appendonly", "yes"]], ids=["snapshots", "aof"])
+def test_stopping_one_after_another_sets_nothing_aside(sandbox, options):
+    """Each stop begins an epoch, so the first server returns with a replication id that is several promotions old."""
+    deployment = Deployment(sandbox, server_options=[*options, "--repl-diskless-sync-delay", 0], tolerant=True).start()
+    with Counters(deployment) as counters:
+        for _ in deployment.servers:
+            counters.wait_for_progress()
+            assert deployment.primary().stop() == 0
+        deployment.recover()
+        counters.wait_for_progress()
+    counters.assert_nothing_lost()
+    assert not list(sandbox.folder.rglob("discarded-*.rdb"))
+    assert "possible-loss" not in deployment.record().settings[GROUP]
+
+
+@pytest.mark.parametrize("appendonly, ending", [("no", "return"), ("yes", "return"), ("yes", "timeout"), ("no", "force")])
+def test_group_waits_for_the_newest_files_after_a_power_cut(sandbox, appendonly, ending):
+    deployment = Deployment(sandbox, {GROUP: 2}, server_options=["--save", "3600 1", "--appendonly", appendonly], tolerant=True).start()
+    primary, (replica,) = deployment.primary(), deployment.replicas()
+    wait_until(lambda: replica.client().get("probe") and succeeds(replica.client().save), "the replica has saved data")
+    replica.kill()
+    primary.client().mset({number: "saved" for number in range(1000)})
+    primary.client().save()
+    for node in [*deployment.sentinels, primary]:
+        node.kill()
+    for node in [*deployment.sentinels, replica]:
+        node.start()
+    wait_until(lambda: "waits for %s, which may have the newest" % primary.address in deployment.ctl("status").output, "the wait is shown")
+    if ending == "return":
+        primary.start()
+    elif ending == "timeout":
+        deployment.sentinel().execute_command("SENTINEL", "SET", GROUP, "failover-timeout", 1)
+    else:
+        deployment.order("failover", GROUP, "--force")
+    deployment.wait_for_writes()
+    assert deployment.proxy.client().exists(999) == (ending == "return")
+    notice = {"return": "best available copy", "timeout": "not all were back in time", "force": "was forced"}[ending]
+    wait_until(lambda: notice in deployment.ctl("status").output, "the notice names the cause")
 
 
 def test_replica_that_had_crashed_waits_for_a_primary_that_has_stopped(sandbox):

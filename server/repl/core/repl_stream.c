@@ -93,12 +93,14 @@ static void keep_previous_id(struct repl_stream *s) {
 void repl_stream_shift_id(struct repl_stream *s) {
     keep_previous_id(s);
     new_id(s);
+    lineage_add(&s->lineage, s->previous_id, s->previous_end, s->id);
 }
 
 void repl_stream_set_id_at(struct repl_stream *s, const char *id, uint64_t begin) {
     if (strcmp(s->id, id) == 0) return;
     keep_previous_id(s);
     s->previous_end = begin;
+    lineage_add(&s->lineage, s->id, begin, id);
     memcpy(s->id, id, sizeof(s->id));
 }
 
@@ -207,7 +209,8 @@ bool repl_stream_can_continue(const struct repl_stream *s, struct slice id, uint
 uint64_t repl_stream_shared_end(const struct repl_stream *s, struct slice id) {
     if (!s->active) return 0;
     if (slice_is(id, s->id)) return s->applied;
-    return s->previous_id[0] && slice_is(id, s->previous_id) ? s->previous_end : 0;
+    uint64_t end = lineage_shared_end(&s->lineage, id, s->id);
+    return end < s->applied ? end : s->applied;
 }
 
 uint64_t repl_stream_writes_end(const struct repl_stream *s) {

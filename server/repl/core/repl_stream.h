@@ -7,6 +7,7 @@
 #include "server/keyspace/keyspace.h"
 #include "server/persist/files/stream_point.h"
 #include "server/repl/core/backlog.h"
+#include "server/repl/core/lineage.h"
 
 struct repl_stream {
     struct keyspace *keyspace; /* borrowed */
@@ -29,6 +30,7 @@ struct repl_stream {
     struct backlog_memory memory;
     struct evict_exemption
         unsent; /* memory beyond the backlog's size: evictions add to what waits for replicas */
+    struct lineage lineage;
 };
 
 void repl_stream_init(struct repl_stream *s, struct keyspace *ks, size_t size);
