@@ -18,7 +18,7 @@
 #define MEMBERS    3
 #define WRITES_MAX 2
 #define EPOCHS_MAX 4
-#define MINUTE_US  60000000
+#define HOUR_US    3600000000
 
 struct member {
     uint8_t epoch, writes; /* of its data; the writes of all members are prefixes of one sequence */
@@ -90,8 +90,8 @@ static unsigned elect(const struct world *w) {
         failover_create(FAILOVER_UNPLANNED, &r, r.groups, observed, &(struct last_heartbeat){0}, NULL, 0, 1);
     failover_sentinel_fenced(f, r.sentinels[0].id, r.groups->epoch + 1, 0, 1);
     report(w, f, r.groups, 1);
-    for (int64_t minutes = 1; minutes <= 2; minutes++)
-        failover_tick(f, minutes * MINUTE_US);
+    for (int64_t hours = 1; hours <= 2; hours++)
+        failover_tick(f, hours * HOUR_US);
     const struct record_member *chosen = record_member(r.groups, slice_of(failover_candidate(f)));
     unsigned index = chosen ? (unsigned)(chosen - r.groups->members) : MEMBERS;
     failover_destroy(&f);
