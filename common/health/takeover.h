@@ -42,6 +42,11 @@ static inline bool takeover_needs_operator(enum takeover_obstacle o) {
     return o == TAKEOVER_FILES || o == TAKEOVER_MEMORY;
 }
 
+/* Whether only INFO tells a sentinel of it. Heartbeats bring newer word of a load, a sync and the link. */
+static inline bool takeover_is_only_in_info(enum takeover_obstacle o) {
+    return o == TAKEOVER_INDEXES || takeover_needs_operator(o);
+}
+
 const char *takeover_word(enum takeover_obstacle o); /* in INFO */
 const char *takeover_fix(enum takeover_obstacle o);  /* a full sentence */
 /* Whether the limit (0: none) holds the bytes, within the margin by which two copies of the data differ. */

@@ -19,6 +19,7 @@
 
 #include "common/base/map.h"
 #include "common/base/rng.h"
+#include "common/health/takeover.h"
 #include "sentinel/control/controller.h"
 #include "sentinel/control/site_state.h"
 #include "sentinel/control/stalls.h"
@@ -53,7 +54,7 @@ struct watched_member {
     struct lag_marks lag;
     unsigned operations;      /* operations_running of its latest INFO */
     struct write_needs needs; /* from the same INFO */
-    bool builds_indexes;      /* from the same INFO */
+    struct takeover takeover; /* from the same INFO */
     enum reconf reconf;       /* the last +slave-reconf event emitted for it */
 };
 
@@ -331,6 +332,8 @@ void migration_record(struct controller *c, const struct record *before);
 /* --- handover_gate.c. `target` is a member's id, or NULL for any. An obstacle is appended to `why` --- */
 bool handover_is_admitted(const struct controller *c, const struct watched_group *w,
                           enum handover_cause cause, const char *target, struct buf *why);
+/* Why a replica that has caught up is not ready to take over, in words that follow its name, or NULL. */
+const char *handover_obstacle(const struct controller *c, const struct watched_member *m);
 bool handover_has_successor(const struct controller *c, const struct watched_group *w, const char *target);
 /* For these two, `why` may be NULL. */
 bool handover_harms_operation(const struct controller *c, const struct watched_group *w,

@@ -1,12 +1,11 @@
 /* The gate that every planned handover passes, whatever its cause. It asks three questions:
  *
  *      would the handover harm a long operation?       handover_harms_operation
- *      is a successor ready?                           is_ready_successor
- *      is it in sync, with its search indexes built?   reason_to_wait
+ *      may a member be the successor?                  may_succeed
+ *      is it ready to take over?                       handover_obstacle
  *
  * A forced failover and the failover of a primary that is down do not come here. */
 #include "common/health/operations.h"
-#include "common/metrics/info_text.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/failover/rules.h"
 
@@ -15,7 +14,7 @@ void controller_member_info(struct controller *c, const char *member_id, struct 
     if (m == NULL) return;
     m->operations = operations_running(info);
     m->needs = write_needs_read(info);
-    m->builds_indexes = info_text_int(info, "indexes_not_ready") != 0;
+    m->takeover = takeover_read(info);
 }
 
 /* --- long operations --- */
@@ -86,10 +85,10 @@ static bool is_settling(const struct controller *c, const struct watched_group *
     return false;
 }
 
-/* Right after a promotion none is: a handover would mistake the new primary, last seen as a replica, for a
+/* Right after a promotion none may: a handover would mistake the new primary, last seen as a replica, for a
  * dead one. */
-static bool is_ready_successor(const struct controller *c, const struct watched_group *w,
-                               const struct watched_member *m, const char *target) {
+static bool may_succeed(const struct controller *c, const struct watched_group *w,
+                        const struct watched_member *m, const char *target) {
     const struct record_group *g = watch_record_group(c, w);
     const struct watched_member *p = watch_primary(c, w);
     enum member_state state = p->observed.state;
@@ -104,11 +103,21 @@ static bool is_ready_successor(const struct controller *c, const struct watched_
 
 bool handover_has_successor(const struct controller *c, const struct watched_group *w, const char *target) {
     for (unsigned i = 0; i < w->member_count; i++)
-        if (is_ready_successor(c, w, w->members[i], target)) return true;
+        if (may_succeed(c, w, w->members[i], target)) return true;
     return false;
 }
 
-/* Why none of the ready successors should take over yet, or NULL. A primary that names no successor may be
+const char *handover_obstacle(const struct controller *c, const struct watched_member *m) {
+    const struct watched_group *w = &c->groups[m->group];
+    const struct watched_member *p = watch_primary(c, w);
+    /* The link of a standby member is also down for a moment when it takes a relay. */
+    if (p->observed.state == MEMBER_LEADING && m->observed.link_down &&
+        !watch_record_group(c, w)->members[m->index].standby)
+        return "is not in sync with its primary";
+    return takeover_is_only_in_info(takeover_from(&m->takeover, &p->takeover)) ? m->takeover.text : NULL;
+}
+
+/* Why none of the possible successors should take over yet, or NULL. A primary that names no successor may be
  * shutting down, and then any successor is better than none. */
 static const char *reason_to_wait(const struct controller *c, const struct watched_group *w,
                                   enum handover_cause cause, const char *target) {
@@ -117,13 +126,9 @@ static const char *reason_to_wait(const struct controller *c, const struct watch
     if (p->down || (cause == HANDOVER_BY_PRIMARY && target == NULL)) return NULL;
     for (unsigned i = 0; i < w->member_count; i++) {
         const struct watched_member *m = w->members[i];
-        if (!is_ready_successor(c, w, m, target)) continue;
-        /* The link of a standby member is also down for a moment when it takes a relay. */
-        bool syncs = p->observed.state == MEMBER_LEADING && m->observed.link_down &&
-                     !watch_record_group(c, w)->members[i].standby;
-        if (!syncs && !m->builds_indexes) return NULL;
-        reason = syncs ? "the successor is not in sync with its primary"
-                       : "the successor is still building its search indexes";
+        if (!may_succeed(c, w, m, target)) continue;
+        reason = handover_obstacle(c, m);
+        if (reason == NULL) break;
     }
     return reason;
 }
@@ -136,7 +141,7 @@ bool handover_is_admitted(const struct controller *c, const struct watched_group
     const char *reason = reason_to_wait(c, w, cause, target);
     if (reason == NULL && handover_has_successor(c, w, target)) return true;
     if (reason)
-        buf_append_str(why, reason);
+        buf_printf(why, "the successor %s", reason);
     else if (is_settling(c, w))
         buf_append_str(why, "the group's latest failover has not ended yet; try again in a second");
     else if (c->record.standby[0])

@@ -45,7 +45,7 @@ static const struct watched_member *best_candidate(const struct controller *c,
     const struct watched_member *best = NULL;
     for (unsigned i = 0; i < w->member_count; i++) {
         const struct watched_member *m = w->members[i];
-        if (!is_candidate(g, m) || m->builds_indexes || !handover_keeps_writes(c, m, NULL) ||
+        if (!is_candidate(g, m) || handover_obstacle(c, m) || !handover_keeps_writes(c, m, NULL) ||
             site_lag_us(c, m) > LAG_MAX_US + round_trips_allowance_us(c, m))
             continue;
         if (best == NULL || m->observed.priority < best->observed.priority) best = m;

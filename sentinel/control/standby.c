@@ -140,8 +140,9 @@ static bool group_can_switch(const struct controller *c, const struct watched_gr
     }
     if (handover_harms_operation(c, w, HANDOVER_REQUESTED, why)) return false;
     const struct watched_member *next = successor(c, w, true, 0);
-    if (next && next->builds_indexes) {
-        buf_printf(why, "group '%s' is still building its search indexes at %s", g->name, c->record.standby);
+    const char *obstacle = next ? handover_obstacle(c, next) : NULL;
+    if (obstacle) {
+        buf_printf(why, "the server of group '%s' at %s %s", g->name, c->record.standby, obstacle);
         return false;
     }
     if (next) return handover_keeps_writes(c, next, why);

@@ -127,12 +127,20 @@ static void note_unmanaged_boot(const struct subject *x, struct findings *out) {
                  "command line.");
 }
 
-static void report_indexes(const struct subject *x, struct findings *out) {
-    if (!x->s->info.builds_indexes) return;
-    struct slice done = server_info_field(&x->s->info, "indexes_built_perc");
-    findings_add(out, FINDING_INDEXING, x->group, "%s is still building its search indexes (%.*s %% done).",
-                 x->title, slice_shown(done), done.ptr);
-    findings_fix(out, "Wait; 'INFO search' on it shows each index.");
+/* Other findings cover a load, a sync and the link. `primary` may be NULL. */
+static void report_takeover(const struct subject *x, const struct server *primary, struct findings *out) {
+    const struct takeover *t = &x->s->info.takeover;
+    enum takeover_obstacle o = primary ? takeover_from(t, &primary->info.takeover) : t->obstacle;
+    if (!takeover_is_only_in_info(o)) return;
+    if (o == TAKEOVER_INDEXES)
+        findings_add(out, FINDING_INDEXING, x->group, "%s %s.", x->title, t->text);
+    else
+        findings_add(out, FINDING_PROBLEM, x->group, "%s %s, so it is not ready to take over.", x->title,
+                     t->text);
+    findings_fix(out, "%s", takeover_fix(o));
+    if (o == TAKEOVER_MEMORY)
+        findings_fix_with_file(out, "Delete keys, or give all servers the same limit: set the option "
+                                    "'maxmemory' in place of 'memory'" FIX_THEN_APPLY);
 }
 
 /* --- the primary --- */
@@ -274,7 +282,7 @@ void check_primary(const struct health *h, const struct record_group *g, struct 
     if (!main_site_is_empty(h, g) && health_report_hold(h, g, out)) return;
     if (answers(h, x.s)) {
         report_service(h, g, &x, out);
-        report_indexes(&x, out);
+        report_takeover(&x, NULL, out);
         note_unmanaged_boot(&x, out);
     } else if (x.s == NULL || !server_is_up(x.s) || !report_disk(&x, FINDING_NOT_SERVING, out)) {
         findings_add(out, FINDING_NOT_SERVING, g->name, "%s %s.", x.title, absence(h, x.s));
@@ -382,7 +390,7 @@ static bool check_replica(const struct health *h, const struct record_group *g, 
         return false;
     }
     note_unmanaged_boot(&x, out);
-    report_indexes(&x, out);
+    report_takeover(&x, monitored_find(h->monitored, g->primary), out);
     return !report_busy(&x, FINDING_PROBLEM, out) && !report_disk(&x, FINDING_PROBLEM, out) &&
            !report_link(h, g, m, &x, out) && !report_silent_link(h, g, m, &x, out);
 }

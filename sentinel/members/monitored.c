@@ -160,7 +160,7 @@ static struct observed_state observe(const struct server *s) {
                                       .disk_fails = s->disk_fails,
                                       .priority = s->disk_fails ? 0 : (unsigned)s->info.priority,
                                       .primary_port = s->info.primary.port};
-    if (observed.priority && (s->info.builds_indexes || s->info.values_at_risk))
+    if (observed.priority && (takeover_is_only_in_info(s->info.takeover.obstacle) || s->info.values_at_risk))
         observed.priority |= PRIORITY_LAST;
     memcpy(observed.run, s->info.run_id, sizeof(observed.run));
     if (s->beat_us) {

@@ -52,8 +52,6 @@ static void take_field(struct server_info *s, struct slice name, struct slice va
         s->link_down_ms = seconds < 0 ? INT64_MAX / 2 : seconds * 1000;
     } else if (slice_is(name, "master_sync_in_progress")) {
         s->syncs = info_text_number(value) != 0;
-    } else if (slice_is(name, "indexes_not_ready")) {
-        s->builds_indexes = info_text_number(value) != 0;
     } else if (slice_is(name, "disk_status")) {
         s->values_at_risk |= slice_is(value, "failing");
     } else if (slice_is(name, "disk_damaged_keys")) {
@@ -73,7 +71,7 @@ static void take_field(struct server_info *s, struct slice name, struct slice va
 void server_info_parse(struct server_info *s, struct slice text, int64_t now_us) {
     s->replica_count = 0;
     s->link_down_ms = 0;
-    s->link_up = s->syncs = s->builds_indexes = s->values_at_risk = false;
+    s->link_up = s->syncs = s->values_at_risk = false;
     s->announced = true;
     s->priority = 100;
     for (struct slice rest = text, name, value; info_text_next(&rest, &name, &value);)
@@ -81,6 +79,7 @@ void server_info_parse(struct server_info *s, struct slice text, int64_t now_us)
     if (s->role == ROLE_PRIMARY) s->primary = (struct host_port){0};
     s->parsed_us = now_us;
     safeguards_read(&s->safeguards, text);
+    s->takeover = takeover_read(text);
     buf_clear(&s->text);
     buf_append_slice(&s->text, text);
 }

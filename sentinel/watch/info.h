@@ -4,6 +4,7 @@
 
 #include "common/base/buf.h"
 #include "common/health/safeguards.h"
+#include "common/health/takeover.h"
 #include "common/net/lookup.h"
 
 enum server_role { ROLE_UNKNOWN, ROLE_PRIMARY, ROLE_REPLICA };
@@ -24,13 +25,13 @@ struct server_info {
     struct host_port primary; /* its primary, if it is a replica */
     bool link_up, syncs;      /* its link to the primary is up; a full sync is in progress */
     bool announced;
-    bool builds_indexes;
     bool values_at_risk; /* its disk for values fails, or has damaged keys */
     int64_t link_down_ms, priority;
     uint64_t offset;
     struct host_port *replicas; /* owned */
     unsigned replica_count;
     struct safeguards safeguards;
+    struct takeover takeover;
 };
 
 void server_info_init(struct server_info *s);

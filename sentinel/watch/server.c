@@ -53,7 +53,7 @@ static int64_t info_period_ms(const struct server *s) {
     int64_t usual = s->watch->info_period_ms;
     if (s->primary_us && s->info.role == ROLE_REPLICA)
         return RETRY_MS; /* clients are waiting for its promotion to show */
-    bool is_fast = s->info.builds_indexes || now_of(s) < s->fast_info_until_us;
+    bool is_fast = s->info.takeover.obstacle != TAKEOVER_READY || now_of(s) < s->fast_info_until_us;
     return is_fast && FAST_INFO_PERIOD_MS < usual ? FAST_INFO_PERIOD_MS : usual;
 }
 
