@@ -92,11 +92,35 @@ uint64_t render_share(const struct layout *l, int machine, uint64_t bytes) {
     return bytes / (servers ? servers : 1);
 }
 
+/* Any member of a shard may become its primary, so all get the smallest of their shares. A standby site's
+ * machines do not limit the main site's. A deployment from before the default of aof_default.h keeps its
+ * limits, because lower ones could evict keys. */
+static uint64_t share_of(const struct rendering *r, const struct layout *l, uint64_t bytes) {
+    uint64_t least = render_share(l, r->p->machine, bytes);
+    if (least == 0 || !l->has_aof_default) return least;
+    const char *standby = r->d->standby;
+    unsigned group = l->group_count; /* the rendered process need not be one of the layout's */
+    LAYOUT_FOR(p, l) {
+        if (p->kind == PROCESS_SERVER && p->machine == r->p->machine && p->port == r->p->port)
+            group = p->group;
+    }
+    LAYOUT_FOR(p, l) {
+        if (p->kind != PROCESS_SERVER || p->group != group || p->machine < 0 || p->state == LAYOUT_LEAVES ||
+            p->is_by_hand ||
+            deployment_is_in_site(&r->d->machines[p->machine], standby) !=
+                deployment_is_in_site(r->machine, standby))
+            continue;
+        uint64_t share = render_share(l, p->machine, bytes);
+        if (share < least) least = share;
+    }
+    return least;
+}
+
 static void add_server_options(const struct rendering *r, const struct layout *l, uint64_t machine_bytes) {
     const struct deployment *d = r->d;
     uint64_t memory = d->memory_bytes ? d->memory_bytes : machine_bytes / 100 * d->memory_percent;
-    uint64_t maxmemory = render_share(l, r->p->machine, memory);
-    uint64_t maxdisk = render_share(l, r->p->machine, d->maxdisk_bytes);
+    uint64_t maxmemory = share_of(r, l, memory);
+    uint64_t maxdisk = share_of(r, l, d->maxdisk_bytes);
     add(r, "cluster-enabled", "yes");
     add(r, "sentinel-managed", "yes");
     if (l->has_aof_default && aof_default_applies(d, r->p)) add(r, "appendonly", "yes");

@@ -233,15 +233,10 @@ struct shard_memory {
 };
 
 /* A server that does not answer is reported by a later step. */
-static struct shard_memory ask_memory(const struct reshard *r, struct ctl_link *l, unsigned shard) {
-    const struct record *record = &r->view.record;
+static struct shard_memory ask_server_memory(const struct reshard *r, struct ctl_link *l, unsigned shard,
+                                             const char *at) {
     struct shard_memory m = {INFINITY, INFINITY};
-    if (!r->measured[shard] ||
-        !ctl_link_reach(l,
-                        shard < record->group_count ? ADDRESS_OF(record_primary(&record->groups[shard])).text
-                                                    : r->new_primary,
-                        CTL_GIVE_UP_MS))
-        return m;
+    if (!r->measured[shard] || !ctl_link_reach(l, at, CTL_GIVE_UP_MS)) return m;
     struct slice info = ctl_reply_bytes(ctl_command(l, "INFO", "memory", NULL));
     double share = (double)info_text_int(info, "maxmemory");
     if (share == 0) return m;
@@ -251,6 +246,19 @@ static struct shard_memory ask_memory(const struct reshard *r, struct ctl_link *
     if (info_text_has(info, "maxmemory_reachable") && r->roles[shard].weight > 0)
         m.large_bytes = share / LARGE_PARTS;
     return m;
+}
+
+/* A shard has the room of its smallest member. The loans of a primary cover the replicas on its machine. */
+static struct shard_memory ask_memory(const struct reshard *r, struct ctl_link *l, unsigned shard) {
+    if (shard >= r->view.record.group_count) return ask_server_memory(r, l, shard, r->new_primary);
+    const struct record_group *g = &r->view.record.groups[shard];
+    struct shard_memory least = ask_server_memory(r, l, shard, ADDRESS_OF(record_primary(g)).text);
+    bool borrows = isfinite(least.large_bytes);
+    for (const struct record_member *m = g->members; !borrows && m < g->members + g->member_count; m++)
+        if (m != record_primary(g))
+            least.room_bytes =
+                fmin(least.room_bytes, ask_server_memory(r, l, shard, ADDRESS_OF(m).text).room_bytes);
+    return least;
 }
 
 /* The slot, and those that the planner moves with it. */

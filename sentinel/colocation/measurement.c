@@ -132,9 +132,23 @@ static bool has_server_down(const struct measurement *m, const struct record_gro
     return controller_in_failover(m->monitored->controller, g->name);
 }
 
+/* Any member may become the primary, so a shard holds only what its smallest member does. The loans of a
+ * primary cover its replicas. */
+static void limit_to_smallest_member(const struct measurement *m, const struct record_group *g,
+                                     struct shard_facts *s) {
+    for (unsigned i = 0; !s->lends && i < g->member_count; i++) {
+        const struct server *replica = monitored_find(m->monitored, g->members[i].id);
+        if (replica == NULL || &g->members[i] == record_primary(g) || replica->info.takeover.maxmemory == 0)
+            continue;
+        uint64_t bytes = facts_of(buf_slice(&replica->info.text)).max_bytes;
+        if (s->max_bytes == 0 || bytes < s->max_bytes) s->max_bytes = bytes;
+    }
+}
+
 static struct shard_facts facts_of_group(const struct measurement *m, unsigned group, struct slice info) {
     struct shard_facts s = facts_of(info);
     s.is_down |= has_server_down(m, &record_of(m)->groups[group]);
+    limit_to_smallest_member(m, &record_of(m)->groups[group], &s);
     return s;
 }
 
