@@ -3,6 +3,7 @@
 #include "common/metrics/info_memory.h"
 #include "common/metrics/info_text.h"
 
+#define IS_FULL        "has reached maxmemory, and refuses writes."
 #define SHORT_PAUSE_MS 5000 /* a switchover's pause is shorter, and clients do best to wait for its end */
 
 static bool can_evict(struct slice info) {
@@ -39,6 +40,10 @@ static bool is_at_maxclients(struct slice info) {
            info_text_int(info, "connected_clients") + info_text_int(info, "connected_slaves") >= limit;
 }
 
+bool refusals_says_full(const struct finding *f) {
+    return f->kind == FINDING_NOT_SERVING && strstr(f->text, IS_FULL);
+}
+
 void refusals_find(struct slice info, const char *title, const char *group, struct findings *out) {
     if (info_text_is(info, "role", "master")) refusals_find_as_primary(info, title, group, out);
 }
@@ -47,7 +52,7 @@ void refusals_find_as_primary(struct slice info, const char *title, const char *
     const char *option = info_text_is(info, "role", "master") ? unmet_option(info) : NULL;
     int64_t pause_ms = info_text_int(info, "paused_timeout_milliseconds");
     if (is_full(info)) {
-        findings_add(out, FINDING_NOT_SERVING, group, "%s has reached maxmemory, and refuses writes.", title);
+        findings_add(out, FINDING_NOT_SERVING, group, "%s " IS_FULL, title);
         findings_fix(out, "Delete keys, raise maxmemory, or set a maxmemory-policy that can evict its keys.");
         if (info_text_is(info, "disk_status", "failing"))
             findings_fix(out, "Repair its disk, or raise maxmemory. Nothing is evicted while a disk fails.");

@@ -10,5 +10,7 @@
 void refusals_find(struct slice info, const char *title, const char *group, struct findings *out);
 /* The same for a replica that is to be promoted. write_needs.h says whether it would have enough replicas. */
 void refusals_find_as_primary(struct slice info, const char *title, const char *group, struct findings *out);
+/* Whether a finding, also of an earlier release's sentinel, is that of a primary whose memory is full. */
+bool refusals_says_full(const struct finding *f);
 
 #endif

@@ -3,9 +3,9 @@
 #include "common/metrics/info_text.h"
 #include "common/sites/zones.h"
 #include "ctl/apply/plan.h"
+#include "ctl/apply/successors.h"
 #include "ctl/core/differences.h"
 #include "ctl/core/identity.h"
-#include "ctl/core/index_wait.h"
 #include <stdio.h>
 
 #define NUMBER_MAX 16
@@ -38,49 +38,6 @@ static bool is_dropped(const struct apply *a, const struct layout_process *leavi
 }
 
 /* --- replicas --- */
-
-/* Returns the first member that stays and does not work, or NULL. */
-static const struct record_member *find_unfit(const struct apply *a, const struct view *v, const char *group,
-                                              struct member_view *out) {
-    LAYOUT_FOR(p, &a->layout) {
-        const char *id;
-        if (p->kind != PROCESS_SERVER || p->state == LAYOUT_LEAVES ||
-            !process_is_recorded(a, &v->record, p, &id))
-            continue;
-        const struct record_group *g = record_group_of(&v->record, slice_of(id));
-        const struct record_member *m = record_member(g, slice_of(id));
-        size_t index = (size_t)(m - g->members);
-        for (const struct record_group *earlier = v->record.groups; earlier < g; earlier++)
-            index += earlier->member_count;
-        *out = v->members[index];
-        if ((group == NULL || strcmp(group, g->name) == 0) && (m->away || out->down || out->condition[0]))
-            return m;
-    }
-    return NULL;
-}
-
-bool members_await(struct apply *a, const char *group) {
-    struct ctl *c = a->c;
-    bool ok = true;
-    CTL_WAIT(w, &c->link, CTL_WAIT_MS) {
-        struct view v;
-        struct member_view state = {0};
-        ok = (view_fetch(&v, &c->link) && view_check(&v, &c->link)) ||
-             ctl_error(c, "the deployment's state cannot be read: %s", c->link.why);
-        const struct record_member *m = ok ? find_unfit(a, &v, group, &state) : NULL;
-        if (state.syncs) ctl_wait_progress(&w);
-        if (m && state.syncs && ctl_wait_tells(&w))
-            ctl_say(c, "Waiting until %s has copied the data.\n", ADDRESS_OF(m).text);
-        if (m && ctl_wait_is_last(&w))
-            ok = ctl_error(c, "%s does not work (%s); see 'torc-ctl status'", ADDRESS_OF(m).text,
-                           state.down           ? "it does not answer"
-                           : state.condition[0] ? state.condition
-                                                : "it lacks the data");
-        view_deinit(&v);
-        if (m == NULL) break;
-    }
-    return ok;
-}
 
 /* A new member that lacks the others' users must not take over from them. */
 static bool members_are_equal(struct apply *a, const struct record_group *g) {
@@ -116,7 +73,6 @@ static bool remove_server(struct apply *a, const struct step *step) {
     const char *group = a->layout.groups[p->group].name, *id = NULL;
     struct view v;
     if (step->stage == STAGE_LEAVE && !members_await(a, group)) return false;
-    if (step->stage == STAGE_LEAVE) index_wait(a->c, group);
     bool known = view_fetch(&v, &a->c->link);
     bool is_member = known && process_is_recorded(a, &v.record, p, &id);
     bool is_primary = is_member && strcmp(record_group(&v.record, slice_of(group))->primary, id) == 0;
@@ -125,6 +81,7 @@ static bool remove_server(struct apply *a, const struct step *step) {
     view_deinit(&v);
     if (!may_leave) return false;
     if (!known) return ctl_error(a->c, "the record cannot be read: %s", a->c->link.why);
+    if (is_primary && step->stage == STAGE_LEAVE && !successors_fit(a, p)) return false;
     if (is_primary && !run_words(a, "failover", group, NULL)) {
         if (observed_of(a, p)->answers) return false;
         return ctl_error(a->c,

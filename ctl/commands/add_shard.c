@@ -4,6 +4,7 @@
  * shards, and it protects its data as they do (ctl/scaling/newcomers.h). A group that exists already is
  * completed, so the command can be repeated after a failure or a cancel. */
 #include "common/base/num.h"
+#include "common/health/takeover.h"
 #include "common/metrics/info_text.h"
 #include "common/sites/standby.h"
 #include "ctl/commands/commands.h"
@@ -187,8 +188,7 @@ static bool replicas_have_synced(const struct ctl *c, const struct record_group 
     for (const struct record_member *m = g->members; synced && m < g->members + g->member_count; m++)
         synced = m == record_primary(g) ||
                  (!m->away && ctl_link_reach(&l, ADDRESS_OF(m).text, CTL_GIVE_UP_MS) &&
-                  info_text_is(ctl_reply_bytes(ctl_command(&l, "INFO", "replication", NULL)),
-                               "master_link_status", "up"));
+                  takeover_read(ctl_reply_bytes(ctl_command(&l, "INFO", NULL))).obstacle == TAKEOVER_READY);
     ctl_link_deinit(&l);
     return synced;
 }

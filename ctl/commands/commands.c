@@ -9,9 +9,10 @@ const struct ctl_command ctl_commands[] = {
      "  [--new]\tcreate it although it has existed, after all its data was lost\n"
      "  [--reset-passwords]\tuse the password files, even if the passwords were changed since\n"
      "  [--folder path] [--port number]\twithout a file; also --shards, --replicas and --password-file\n"},
-    {"down", ctl_down, 0, 1, CTL_NEEDS_FILE,
+    {"down", ctl_down, 0, 2, CTL_NEEDS_FILE,
      "down\tstop this machine's processes; their data stays\n"
-     "  [--all]\tstop those of all machines, at one point\n"},
+     "  [--all]\tstop those of all machines, at one point\n"
+     "  [--force]\tdo not wait until replicas can take over from its primaries\n"},
     {"apply", ctl_apply, 0, -1, CTL_NEEDS_FILE | CTL_HAS_DRY_RUN,
      "apply\tshow how the deployment differs from its file, and change it\n"
      "  [--shrink]\twith --yes, also remove members or protect the data less\n"

@@ -7,6 +7,7 @@
  * runner then stops what is left on this machine, such as a server that does not answer. */
 #include "common/health/operations.h"
 #include "ctl/commands/commands.h"
+#include "ctl/commands/down_handover.h"
 #include "ctl/deployment/folder_changes.h"
 #include "ctl/deployment/includes.h"
 #include "ctl/deployment/running.h"
@@ -21,7 +22,7 @@ struct down {
     struct ctl *c;
     struct machine machine;
     struct running running;
-    bool is_all;
+    bool is_all, is_forced;
     bool pauses_writes;
 };
 
@@ -183,9 +184,9 @@ static bool halt_servers(struct down *d) {
 }
 
 static bool stop(struct down *d) {
-    return make_caches_save(d) && machine_stop_kind(&d->machine, PROCESS_PROXY) &&
-           halt(d, PROCESS_PROXY, false) && halt_servers(d) &&
-           (!d->is_all || halt(d, PROCESS_SENTINEL, false)) && machine_stop(&d->machine);
+    return make_caches_save(d) && (d->is_all || down_hand_over(&d->running, d->is_forced)) &&
+           machine_stop_kind(&d->machine, PROCESS_PROXY) && halt(d, PROCESS_PROXY, false) &&
+           halt_servers(d) && (!d->is_all || halt(d, PROCESS_SENTINEL, false)) && machine_stop(&d->machine);
 }
 
 /* A stopping primary hands over whatever runs on it, so the operator is asked here. Returns whether any does.
@@ -285,7 +286,8 @@ static int stop_machine(struct down *d) {
 int ctl_down(struct ctl *c, int count, char **words) {
     struct down d = {.c = c};
     struct machine *m = &d.machine;
-    const struct ctl_option options[] = {{"--all", .flag = &d.is_all}, {0}};
+    const struct ctl_option options[] = {
+        {"--all", .flag = &d.is_all}, {"--force", .flag = &d.is_forced}, {0}};
     if (!ctl_take_options(options, &count, words) || count) return CTL_USAGE;
     if (!machine_init(m, c)) return ctl_fail("down", c->error);
     if (!d.is_all && !machine_is_known(m)) return ctl_fail("this machine is unknown", c->error);

@@ -6,6 +6,7 @@
  *      the copies equal their primaries (verify.c) */
 #include "common/base/split.h"
 #include "common/health/refusals.h"
+#include "common/health/takeover.h"
 #include "common/health/write_needs.h"
 #include "common/metrics/info_text.h"
 #include "common/record/applied.h"
@@ -26,7 +27,7 @@ struct drill {
 /* What a copy is compared with. */
 struct primary_facts {
     struct standby_copy position;
-    int64_t data_bytes;
+    struct takeover limits;
     bool is_cluster;
 };
 
@@ -157,11 +158,8 @@ static bool check_main_server(struct drill *d, const struct record_group *g, con
     }
     if (answers && facts) {
         struct slice info = ctl_reply_bytes(ctl_command(&link, "INFO", "memory", "cluster", NULL));
-        *facts = (struct primary_facts){copy,
-                                        info_text_int(info, "used_memory_dataset") +
-                                            info_text_int(info, "disk_saved_memory_bytes") -
-                                            info_text_int(info, "disk_buffer_bytes"),
-                                        info_text_is(info, "cluster_enabled", "1")};
+        *facts =
+            (struct primary_facts){copy, takeover_read(info), info_text_is(info, "cluster_enabled", "1")};
     } else if (facts) {
         d->silent_primaries++;
         report_problem(d, "%s: the primary %s cannot be asked: %s.", g->name, copy.address.text, link.why);
@@ -183,16 +181,16 @@ static const char *copy_obstacle(struct standby_copy *copy, struct ctl_link *l, 
         if (ctl_wait_is_last(&w)) return "it is more than 20 seconds behind";
     }
     if (!ctl_is_ok(l, ctl_command(l, "GUARD", "PROBE", NULL))) return l->why;
-    const struct buf *reply = ctl_command(l, "INFO", "memory", "persistence", "cluster", NULL);
+    const struct buf *reply = ctl_command(l, "INFO", NULL);
     if (!ctl_is_ok(l, reply)) return l->why;
     struct slice info = buf_slice(reply);
-    int64_t limit = info_text_int(info, "maxmemory");
-    /* Values may need less room on disk than in memory. */
-    int64_t disk = info_text_int(info, "disk_saved_memory_bytes") +
-                   info_text_int(info, "disk_capacity_bytes") - info_text_int(info, "disk_used_bytes");
-    if (limit && limit + disk < primary->data_bytes)
-        return disk ? "its maxmemory and maxdisk are below the size of the data"
-                    : "its maxmemory is below the size of the data";
+    struct takeover takeover = takeover_read(info);
+    enum takeover_obstacle obstacle = takeover_from(&takeover, &primary->limits);
+    if (obstacle == TAKEOVER_INDEXES) return "it is still building its search indexes";
+    if (obstacle == TAKEOVER_FILES) return "it has not saved its latest full sync";
+    if (obstacle == TAKEOVER_MEMORY)
+        return takeover.maxdisk ? "its maxmemory and maxdisk are below the size of the data"
+                                : "its maxmemory is below the size of the data";
     if (info_text_is(info, "disk_status", "failing")) return "it cannot write values to its disk";
     if (info_text_int(info, "disk_damaged_keys")) return "it cannot read some values from its disk";
     if (info_text_is(info, "cluster_enabled", "1") != primary->is_cluster)

@@ -2,9 +2,11 @@
 #include "common/record/record.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/handover.h"
-#include "ctl/core/index_wait.h"
+#include "ctl/core/takeover_wait.h"
 #include <stdio.h>
 #include <stdlib.h>
+
+#define HEARTBEAT_MS 1000
 
 /* A group's epoch and the address of its primary. */
 struct primary_info {
@@ -24,18 +26,21 @@ static bool fetch_primary(struct ctl *c, const char *group, struct primary_info 
     return true;
 }
 
-/* The sentinel refuses while no successor has built its indexes. Another failover may replace the primary
+/* The sentinel refuses while no successor is ready to take over. Another failover may replace the primary
  * meanwhile, which makes the request needless. */
 static bool request_handover(struct ctl *c, const char *group, struct primary_info *old) {
     uint64_t seen = 0;
-    CTL_WAIT(w, &c->link, INDEX_STALL_MS) {
+    int64_t under_way_ms = 0;
+    CTL_WAIT(w, &c->link, TAKEOVER_STALL_MS) {
         struct primary_info now;
-        bool builds = index_wait_ask(c, &w, group, &seen);
+        bool is_under_way = takeover_wait_ask(c, &w, group, &seen);
         if (!fetch_primary(c, group, &now)) return false;
         if (now.epoch != old->epoch && strcmp(now.at.text, old->at.text) != 0) return true;
         *old = now;
         if (ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "FAILOVER", group, NULL))) return true;
-        if (!builds) break;
+        /* The heartbeat of a successor that has just become ready may still be due. */
+        if (is_under_way) under_way_ms = w.waited_ms;
+        if (seen == 0 || w.waited_ms > under_way_ms + HEARTBEAT_MS) break;
     }
     return false;
 }

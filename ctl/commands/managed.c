@@ -2,6 +2,7 @@
 #include "ctl/commands/managed.h"
 #include "common/record/record.h"
 #include "common/slots/slot_map.h"
+#include "ctl/core/takeover_wait.h"
 #include "ctl/core/view.h"
 #include <stdio.h>
 
@@ -87,10 +88,7 @@ static bool observe_member(struct ctl_link *l, const char *group, const char *at
     const struct record_group *g = ok ? record_group(&v.record, slice_of(group)) : NULL;
     const struct record_member *m =
         g && address_parse(&parsed, at) ? record_member_at(g, parsed.host, parsed.port) : NULL;
-    size_t index = m ? (size_t)(m - g->members) : 0;
-    for (const struct record_group *earlier = v.record.groups; m && earlier < g; earlier++)
-        index += earlier->member_count;
-    *out = m ? v.members[index] : (struct member_view){0};
+    *out = m ? view_members(&v, g)[m - g->members] : (struct member_view){0};
     view_deinit(&v);
     return ok;
 }
@@ -98,12 +96,13 @@ static bool observe_member(struct ctl_link *l, const char *group, const char *at
 /* A full sync may take as long as it needs. */
 static bool await_member(struct ctl *c, const char *group, const char *at, bool synced) {
     struct member_view m = {0};
+    uint64_t seen = 0;
     CTL_WAIT(w, &c->link, CTL_WAIT_MS) {
         if (!observe_member(&c->link, group, at, synced, &m)) return !ctl_fail(at, c->link.why);
         if (!m.down && !(synced && m.condition[0])) return true;
         if (m.syncs) ctl_wait_progress(&w);
         if (m.down && w.stalled_ms >= CTL_WAIT_BRIEF_MS) break;
-        if (m.syncs && ctl_wait_tells(&w)) ctl_say(c, "Waiting until %s has copied the data.\n", at);
+        if (m.syncs) takeover_wait_ask(c, &w, group, &seen);
     }
     fprintf(
         stderr,

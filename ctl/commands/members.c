@@ -5,6 +5,7 @@
 #include "ctl/commands/commands.h"
 #include "ctl/commands/managed.h"
 #include "ctl/core/differences.h"
+#include "ctl/core/takeover_wait.h"
 #include "ctl/core/view.h"
 #include <stdio.h>
 
@@ -172,12 +173,29 @@ static const struct buf *remove_group(struct ctl *c, const char *group) {
     return is_unknown ? ctl_command(&c->link, "SENTINEL", "REMOVE", group, NULL) : reply;
 }
 
+static void warn_of_last_successor(struct ctl *c, const char *group, const char *at) {
+    struct view v;
+    unsigned ready = 0;
+    bool is_ready = false;
+    const struct record_group *g =
+        takeover_observe(&v, &c->link, group) ? record_group(&v.record, slice_of(group)) : NULL;
+    for (unsigned i = 0; g && i < g->member_count; i++) {
+        const struct member_view *m = &view_members(&v, g)[i];
+        if (m->primary || m->takeover.obstacle != TAKEOVER_READY) continue;
+        ready++;
+        is_ready |= strcmp(ADDRESS_OF(&g->members[i]).text, at) == 0;
+    }
+    if (is_ready && ready == 1) ctl_say(c, "WARNING: no other replica of %s is ready to take over.\n", group);
+    view_deinit(&v);
+}
+
 int ctl_remove(struct ctl *c, int count, char **words) {
     const char *group = words[0], *at = count == 2 ? words[1] : NULL;
     uint64_t epoch;
     /* The sentinels take the removal of a stranger for a repetition, and a mistyped address would succeed. */
     if (at && fetch_state(c, &(struct group_change){group, .address = at}, &epoch) == CHANGE_IN_FORCE)
         return ctl_fail(at, "it is no member of that group; 'torc-ctl status' lists the members");
+    if (at) warn_of_last_successor(c, group, at);
     if (at)
         ctl_say(c, "%s will be removed from %s; it keeps running.\n", at, group);
     else

@@ -4,7 +4,7 @@
 #include "common/sites/zones.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/handover.h"
-#include "ctl/core/index_wait.h"
+#include "ctl/core/takeover_wait.h"
 #include "ctl/core/view.h"
 #include <stdio.h>
 
@@ -128,7 +128,7 @@ static int switch_to(struct ctl *c, const struct record *r, const char *site) {
                 "no write is lost.\n",
                 site, former);
         if (!ctl_confirm(c)) return ctl_declined(c);
-        index_wait(c, NULL);
+        takeover_wait(c, NULL);
     } else {
         ctl_say(c, "%s is the main site already.\n", site);
         if (c->dry_run) return 0;

@@ -28,7 +28,7 @@ static bool may_pass(const struct apply *a) {
 static bool is_shown(const struct up_report *r, const struct finding *f) {
     const struct record_group *g = record_group(&r->view->record, slice_of(f->group));
     if (f->kind == FINDING_NOTICE) return g && record_setting(g, RECORD_POSSIBLE_LOSS);
-    return r->machine->deployment->replicas ||
+    return r->machine->deployment->replicas || f->kind == FINDING_NOT_SERVING ||
            (f->kind == FINDING_PROBLEM && (g || r->view->record.sentinel_count > 1));
 }
 
@@ -149,9 +149,11 @@ bool up_report(const struct up_report *r) {
     bool is_late = r->deadline_us && io_now_us(c->link.io) >= r->deadline_us;
     bool is_ready = is_compared && !has_differences(&a) && a.obstacles.count == 0;
     bool waits = !is_ready && r->may_wait && !is_late && (!is_compared || may_pass(&a));
+    waits |= r->awaits_server && is_ready;
+    is_ready &= !r->awaits_server;
     bool is_empty = is_compared && a.obstacles.count == 0 && !a.has_keys;
     if (is_ready) loans_await(&a, r->deadline_us);
-    bool is_data_sound = is_ready && check_data(&a) && !a.has_lost_keys;
+    bool is_data_sound = is_ready && check_data(&a) && !a.has_lost_keys && !r->lacks_memory;
     if (!waits) {
         if (is_compared) passwords_note(&a);
         if (is_compared) file_users_note(&a, is_ready);

@@ -1,11 +1,16 @@
-/* See up_wait.h. */
+/* `up` waits, in this order, until every shard serves, this machine's servers are ready to take over, and its
+ * proxy reaches every shard. It does not wait for what only an operator can change, such as full memory: the
+ * report names that, in place of "Ready". Without --timeout, the limit counts from the servers' last
+ * progress. */
 #include "ctl/commands/up_wait.h"
 #include "common/base/num.h"
-#include "common/metrics/info_text.h"
+#include "common/health/refusals.h"
 #include "ctl/commands/up_report.h"
-#include "ctl/core/wait.h"
+#include "ctl/core/takeover_wait.h"
+#include "ctl/deployment/proxies.h"
 
 #define REACH_MS       1000
+#define FIRST_SAY_MS   2000
 #define POLL_MS_MAX    2000
 #define OTHERS_WAIT_MS 10000 /* for other machines, unless the command stays in the foreground */
 #define SERVE_WAIT_MS  60000 /* for a deployment whose processes all answer */
@@ -38,30 +43,96 @@ static const struct layout_process *own_proxy(const struct up *u) {
     return NULL;
 }
 
-/* A proxy that rejects the file's password has been running since before that was changed. */
+static bool is_past_settling(const struct up *u) {
+    return u->is_last_step || now_ms(u) >= u->progress_ms + SETTLE_MS;
+}
+
 static bool proxy_serves(struct up *u) {
-    struct ctl_link link;
-    if (own_proxy(u) == NULL) return true;
-    ctl_link_init_like(&link, &u->c->link);
-    link.login = (struct resp_credentials){.password = deployment_password(u->c->deployment, PROCESS_PROXY)};
-    bool serves =
-        ctl_link_reach(&link, machine_address(&u->machine, own_proxy(u)).text, REACH_MS)
-            ? info_text_is(ctl_reply_bytes(ctl_command(&link, "INFO", "shards", NULL)), "proxy_state", "ok")
-            : link.login_rejected;
-    ctl_link_deinit(&link);
+    struct findings found = {0};
+    if (own_proxy(u)) proxies_check(u->c, &u->found.view.record, u->machine.index, &found);
+    const struct finding *f = findings_first(&found, FINDING_NOT_SERVING);
+    bool serves = f == NULL;
+    if (f && is_past_settling(u))
+        up_waits(u, STEP_WAITS, "Waiting for the proxy to reach all shards. %s\n  %s", f->text, f->fix);
+    findings_deinit(&found);
     return serves;
+}
+
+/* --- this machine's servers --- */
+
+struct own_servers {
+    bool is_under_way; /* one of them loads, syncs or builds indexes */
+    bool is_loading;
+    struct takeover other; /* another obstacle of one of them, or none */
+    struct address other_at;
+};
+
+/* A server that rejects the file's password has been running since before that was changed. */
+static bool ask_server(struct ctl_link *link, struct address at, struct takeover *out) {
+    bool answers = ctl_link_reach(link, at.text, REACH_MS);
+    *out = takeover_read(ctl_reply_bytes(answers ? ctl_command(link, "INFO", NULL) : NULL));
+    return !link->login_rejected;
+}
+
+static void compare_with_primary(const struct up *u, struct ctl_link *link, unsigned group,
+                                 struct takeover *t) {
+    struct takeover primary;
+    LAYOUT_FOR(p, &u->layout) {
+        if (p->is_primary && p->group == group && ask_server(link, ADDRESS_OF(p), &primary))
+            t->obstacle = takeover_from(t, &primary);
+    }
+}
+
+/* Asks the servers themselves, because the sentinels may not be running yet. Shows their progress. */
+static struct own_servers look_at_servers(struct up *u) {
+    struct own_servers own = {0};
+    struct ctl_link link;
+    uint64_t progress = 0;
+    bool tells = now_ms(u) >= u->told_ms + (u->is_last_step ? REACH_MS : TAKEOVER_SAY_MS);
+    ctl_server_link_init(u->c, &link);
+    LAYOUT_FOR(p, &u->layout) {
+        struct takeover t;
+        if (p->kind != PROCESS_SERVER || p->state != LAYOUT_STAYS || p->is_by_hand || p->is_held ||
+            !machine_has(&u->machine, p) || !ask_server(&link, machine_address(&u->machine, p), &t))
+            continue;
+        if (t.obstacle == TAKEOVER_MEMORY) compare_with_primary(u, &link, p->group, &t);
+        if (takeover_is_under_way(t.obstacle)) {
+            own.is_under_way = true;
+            own.is_loading |= t.obstacle == TAKEOVER_LOADING;
+            progress += t.progress;
+            if (tells)
+                ctl_say(u->c, "Waiting for %s of %s, which %s.\n", ADDRESS_OF(p).text,
+                        u->layout.groups[p->group].name, t.text);
+        } else if (t.obstacle != TAKEOVER_READY &&
+                   (own.other.obstacle == TAKEOVER_READY || t.obstacle != TAKEOVER_MEMORY)) {
+            own.other = t;
+            own.other_at = ADDRESS_OF(p);
+        }
+    }
+    ctl_link_deinit(&link);
+    if (!own.is_under_way) return own;
+    u->serving_since_us = 0;
+    if (tells) u->told_ms = now_ms(u);
+    if (progress != u->progress) u->progress_ms = now_ms(u);
+    u->progress = progress;
+    return own;
+}
+
+/* --- the deployment --- */
+
+/* A full shard serves reads, and waiting frees no memory. */
+static bool is_outage(const struct finding *f) {
+    return f->kind == FINDING_NOT_SERVING && !refusals_says_full(f);
 }
 
 /* Some findings need the operator, also while other machines are missing. */
 static enum step wait_for_shards(struct up *u) {
     const struct findings *found = &u->found.view.findings;
     struct buf text = {0};
-    if (!u->is_last_step && now_ms(u) < u->began_ms + SETTLE_MS)
-        return u->found.missing.len ? up_wait_for_missing(u) : STEP_WAITS;
+    if (!is_past_settling(u)) return u->found.missing.len ? up_wait_for_missing(u) : STEP_WAITS;
     if (u->found.missing.len) buf_printf(&text, "Waiting for %s.", buf_cstr(&u->found.missing));
     for (const struct finding *f = found->all; f < found->all + found->count; f++)
-        if (f->kind == FINDING_NOT_SERVING)
-            buf_printf(&text, "%sWaiting: %s\n  %s", text.len ? "\n" : "", f->text, f->fix);
+        if (is_outage(f)) buf_printf(&text, "%sWaiting: %s\n  %s", text.len ? "\n" : "", f->text, f->fix);
     enum step step =
         up_waits(u, u->found.missing.len ? STEP_WAITS_FOR_OTHERS : STEP_WAITS, "%s", buf_cstr(&text));
     buf_deinit(&text);
@@ -73,35 +144,57 @@ enum step up_await_service(struct up *u) {
     if (!ctl_link_reach(&u->c->link, u->found.sentinel.text, REACH_MS) || !view_check(v, &u->c->link))
         return up_waits(u, STEP_WAITS, "Waiting for the sentinel at %s: %s", u->found.sentinel.text,
                         u->c->link.why);
-    if (findings_first(&v->findings, FINDING_NOT_SERVING)) return wait_for_shards(u);
-    if (!proxy_serves(u))
-        return now_ms(u) < u->began_ms + SETTLE_MS
-                   ? STEP_WAITS
-                   : up_waits(u, STEP_WAITS, "Waiting for the proxy to reach all shards.");
+    for (unsigned i = 0; i < v->findings.count; i++)
+        if (is_outage(&v->findings.all[i])) return wait_for_shards(u);
+    struct own_servers own = look_at_servers(u);
+    u->awaits_servers = own.is_under_way || own.other.obstacle != TAKEOVER_READY;
+    if (own.is_under_way || !proxy_serves(u)) return STEP_WAITS;
+    bool is_full = findings_first(&v->findings, FINDING_NOT_SERVING),
+         is_unready = own.other.obstacle != TAKEOVER_READY;
     if (u->serving_since_us == 0) u->serving_since_us = io_now_us(u->c->link.io);
     bool may_wait = !u->is_last_step && now_ms(u) < u->serving_since_us / 1000 + SETTLE_MS;
+    if (may_wait && (is_full || is_unready)) return STEP_WAITS;
     if (may_wait && u->c->deployment->replicas && findings_are_acute(&v->findings) &&
         u->found.missing.len == 0)
         return STEP_WAITS;
+    if (is_unready)
+        up_waits(u, STEP_WAITS, "The server %s %s. %s", own.other_at.text, own.other.text,
+                 takeover_fix(own.other.obstacle));
     struct up_report report = {.machine = &u->machine,
                                .view = v,
                                .proxy = own_proxy(u),
                                .is_all_cores = u->is_all_cores,
                                .is_first_start = u->note.len == 0,
                                .may_wait = may_wait,
+                               .lacks_memory = is_full || own.other.obstacle == TAKEOVER_MEMORY,
+                               .awaits_server = is_unready && own.other.obstacle != TAKEOVER_MEMORY,
                                .deadline_us = u->deadline_us};
     return up_report(&report) ? STEP_DONE : STEP_WAITS;
 }
 
+static int fail_late(const struct up *u, bool stays) {
+    if (u->awaits_servers)
+        return ctl_fail("up", stays ? "this machine's servers are not ready to take over in time"
+                                    : "this machine's servers are not ready to take over yet. They keep "
+                                      "running; repeat this command before you stop another machine");
+    return ctl_fail("up",
+                    stays ? "clients are not served in time"
+                          : "clients are not served yet. The processes keep running; see 'torc-ctl status'");
+}
+
 int up_step_until_done(struct up *u, enum step (*take_step)(struct up *), int64_t timeout_ms, bool stays) {
     struct ctl *c = u->c;
-    u->began_ms = now_ms(u);
+    u->began_ms = u->progress_ms = now_ms(u);
+    u->told_ms = u->began_ms + FIRST_SAY_MS - TAKEOVER_SAY_MS;
     u->deadline_us = timeout_ms ? (u->began_ms + timeout_ms) * 1000 : 0;
     CTL_WAIT(w, &c->link, CTL_WAIT_FOREVER) {
-        u->is_last_step = timeout_ms ? w.waited_ms >= timeout_ms : !stays && w.waited_ms >= SERVE_WAIT_MS;
+        u->is_last_step =
+            timeout_ms ? w.waited_ms >= timeout_ms : !stays && now_ms(u) >= u->progress_ms + SERVE_WAIT_MS;
+        u->awaits_servers = false;
         enum step step = take_step(u);
         if (step == STEP_DONE) break;
         if (step == STEP_FAILED) return ctl_fail("up", c->error);
+        if (!u->awaits_servers && look_at_servers(u).is_loading) step = STEP_WAITS;
         if (step != STEP_WAITS_FOR_OTHERS) ctl_wait_progress(&w);
         bool leaves = timeout_ms == 0 && !stays;
         if (leaves && w.stalled_ms >= OTHERS_WAIT_MS) {
@@ -110,11 +203,8 @@ int up_step_until_done(struct up *u, enum step (*take_step)(struct up *), int64_
                 c, "This machine's processes run. Clients are served once 'torc-ctl up' has run on the "
                    "other machines too.");
         }
-        if (u->is_last_step && (!leaves || step == STEP_WAITS))
-            return ctl_fail(
-                "up", stays
-                          ? "clients are not served in time"
-                          : "clients are not served yet. The processes keep running; see 'torc-ctl status'");
+        bool is_late = u->is_last_step && (timeout_ms || now_ms(u) >= u->progress_ms + SERVE_WAIT_MS);
+        if (is_late && (!leaves || step == STEP_WAITS)) return fail_late(u, stays);
         /* Machines that have met at the lock must not meet there again. */
         ctl_sleep(&c->link,
                   (int64_t)(u->machine.index + 1) % 8 * 10 + num_clamp(w.waited_ms / 20, 0, POLL_MS_MAX));

@@ -19,10 +19,14 @@ struct up {
     struct buf waits_for;      /* what the last step has waited for, as a sentence */
     bool has_started;          /* the processes of `layout` */
     bool is_last_step;         /* before the timeout */
+    bool awaits_servers;       /* the shards serve, but this machine's servers are not ready */
     bool leaves_creation;      /* its last settings have failed, and are left to `apply` */
     bool is_all_cores, is_lost, resets_passwords;
     int64_t began_ms, serving_since_us;
-    int64_t deadline_us; /* of --timeout, or 0 */
+    /* Of this machine's servers that load, sync or build indexes: */
+    uint64_t progress;
+    int64_t progress_ms, told_ms; /* when it last changed, and was last shown */
+    int64_t deadline_us;          /* of --timeout, or 0 */
 };
 
 /* Says what it waits for, whenever that changes. Returns `step`. */

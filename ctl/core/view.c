@@ -52,6 +52,9 @@ static void read_member(struct member_view *m, struct slice server, int64_t prim
     bool linked = strcmp(ctl_field(server, "master-link-status", &text), "ok") == 0;
     int64_t offset = number_field(server, "slave-repl-offset");
     m->known = true;
+    m->offset = m->primary ? primary_offset : offset;
+    m->may_be_promoted = number_field(server, "slave-priority") > 0;
+    snprintf(m->run_id, sizeof(m->run_id), "%s", ctl_field(server, "runid", &text));
     m->syncs = !is_down(server) && number_field(server, "master-sync-in-progress");
     if (ctl_field(server, "condition", &text)[0])
         condition = buf_cstr(&text);
@@ -104,6 +107,13 @@ static bool fetch_sentinels(struct view *v, struct ctl_link *l) {
         v->sentinel_down[i] = one.ptr && is_down(one); /* a sentinel does not list itself */
     }
     return true;
+}
+
+struct member_view *view_members(const struct view *v, const struct record_group *g) {
+    struct member_view *members = v->members;
+    for (const struct record_group *earlier = v->record.groups; earlier < g; earlier++)
+        members += earlier->member_count;
+    return members;
 }
 
 bool view_observe(struct view *v, struct ctl_link *l) {

@@ -4,6 +4,7 @@
 #define TORC_CTL_VIEW_H
 
 #include "common/health/findings.h"
+#include "common/health/takeover.h"
 #include "common/sites/site_status.h"
 #include "ctl/core/link.h"
 #include "ctl/core/plan_status.h"
@@ -15,6 +16,12 @@ struct member_view {
     bool syncs;         /* a full sync is in progress */
     char condition[48]; /* what else keeps it from working, in words; "": nothing */
     int64_t lag_bytes;  /* the difference of the last reported offsets; -1 unless it is a linked replica */
+    int64_t offset;
+    bool may_be_promoted; /* a replica whose priority is not 0 */
+    char run_id[RECORD_ID_LEN + 1];
+    /* From takeover_observe: */
+    struct takeover takeover;
+    bool is_connected; /* its primary lists it, which it also does for one that is too busy to answer */
 };
 
 struct view {
@@ -36,6 +43,8 @@ bool view_fetch(struct view *v, struct ctl_link *l);
 bool view_check(struct view *v, struct ctl_link *l);
 /* Adds only the observed states, without waiting. */
 bool view_observe(struct view *v, struct ctl_link *l);
+/* The observed states of a group's members, in the record's order. */
+struct member_view *view_members(const struct view *v, const struct record_group *g);
 void view_deinit(struct view *v);
 void view_print(const struct view *v, struct buf *out);
 void view_print_json(const struct view *v); /* to standard output */

@@ -224,8 +224,7 @@ void running_init(struct running *r, struct machine *m) {
 
 /* --- the other machines --- */
 
-/* Call ctl_link_deinit either way. */
-static bool open_sentinel(struct running *r, struct ctl_link *link) {
+bool running_open_sentinel(struct running *r, struct ctl_link *link) {
     const struct running_process *p = r->first;
     while (p && (p->kind != PROCESS_SENTINEL || p->state != RUNNING_ANSWERS))
         p = p->next;
@@ -239,7 +238,7 @@ static bool open_sentinel(struct running *r, struct ctl_link *link) {
 
 static bool fetch_record(struct running *r, struct view *v) {
     struct ctl_link link;
-    bool ok = open_sentinel(r, &link) && view_fetch(v, &link) && v->record.group_count;
+    bool ok = running_open_sentinel(r, &link) && view_fetch(v, &link) && v->record.group_count;
     ctl_link_deinit(&link);
     return ok;
 }

@@ -58,6 +58,8 @@ void running_init(struct running *r, struct machine *m);
 bool running_add_others(struct running *r);
 /* Adds what the file and the remembered record have on this machine. Fails as running_add_others does. */
 bool running_add_own(struct running *r);
+/* Initialises `link`, and connects it to a sentinel that answers. Call ctl_link_deinit either way. */
+bool running_open_sentinel(struct running *r, struct ctl_link *link);
 void running_deinit(struct running *r);
 /* Sends a command of up to three words, without waiting. */
 void running_send(struct running_process *p, const char *first, const char *second, const char *third);

@@ -1,7 +1,7 @@
 /* Each look asks for a new round of probes (view_check), so no answer is older than the step before it. The
  * sentinel that is asked may be one that restarts, so a lost link is replaced. */
 #include "ctl/upgrade/health_gate.h"
-#include "ctl/core/index_wait.h"
+#include "ctl/core/takeover_wait.h"
 #include <ctype.h>
 
 #define FIRST_WAIT_S                                                                                         \
@@ -20,6 +20,12 @@ static bool fetch(struct health_gate *g, struct ctl *c) {
     view_deinit(&g->view);
     g->view = (struct view){0};
     return ctl_connect_sentinel(c) && view_fetch(&g->view, &c->link);
+}
+
+static bool observe(struct health_gate *g, struct ctl *c) {
+    if (!fetch(g, c)) return false;
+    view_deinit(&g->view);
+    return takeover_observe(&g->view, &c->link, NULL);
 }
 
 bool health_gate_fetch_record(struct health_gate *g, struct ctl *c) {
@@ -59,6 +65,9 @@ static bool describe_idle_process(const struct view *v, struct buf *out) {
             if (out->len) return true;
             if (m->down)
                 buf_printf(out, "The server %s does not answer. Start it.", ADDRESS_OF(s).text);
+            else if (takeover_is_under_way(m->takeover.obstacle) || m->takeover.obstacle == TAKEOVER_FILES)
+                buf_printf(out, "The server %s %s. %s", ADDRESS_OF(s).text, m->takeover.text,
+                           takeover_fix(m->takeover.obstacle));
             else if (m->condition[0] || m->away)
                 buf_printf(out, "The server %s is not ready: %s.", ADDRESS_OF(s).text,
                            m->condition[0] ? m->condition : "it has not caught up");
@@ -71,16 +80,11 @@ enum verdict { HEALTHY, HAS_PROBLEM, NOT_ALL_WORK };
 /* Unless the deployment is healthy, `why` gets sentences that say what to do. */
 static enum verdict look(struct health_gate *g, struct ctl *c, struct buf *why) {
     buf_clear(why);
-    if (!fetch(g, c) || !view_check(&g->view, &c->link)) {
+    if (!observe(g, c)) {
         buf_printf(why, "No sentinel answers: %s.", c->link.why);
         return NOT_ALL_WORK;
     }
     if (describe_idle_process(&g->view, why)) return NOT_ALL_WORK;
-    const struct finding *build = findings_first(&g->view.findings, FINDING_INDEXING);
-    if (build) {
-        buf_printf(why, "%s %s", build->text, build->fix);
-        return NOT_ALL_WORK;
-    }
     for (unsigned i = 0; i < g->view.findings.count; i++) {
         const struct finding *f = &g->view.findings.all[i];
         if (!finding_is_acute(f) || is_accepted(g, f)) continue;
@@ -98,7 +102,7 @@ static enum verdict await(struct health_gate *g, struct ctl *c, enum verdict eno
     CTL_WAIT(w, &c->link, timeout_s * 1000) {
         verdict = look(g, c, why);
         if (verdict <= enough) break;
-        if (index_wait_look(c, &w, &g->view.findings, NULL, &seen)) continue;
+        if (takeover_wait_look(c, &w, &g->view, NULL, &seen)) continue;
         if (w.waited_ms >= SAY_AFTER_MS && ctl_wait_tells(&w))
             ctl_say(c, "Waiting, because: %s\n", buf_cstr(why));
     }
