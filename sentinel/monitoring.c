@@ -1,6 +1,7 @@
 /* The metrics are INFO's fields and the findings of the health checks. Unlike SENTINEL HEALTH, a scrape
  * starts no probes: it uses the results of the periodic ones. */
 #include "sentinel/monitoring.h"
+#include "common/health/redundancy.h"
 #include "common/metrics/prometheus.h"
 #include "common/service/info_metrics.h"
 #include "sentinel/health/health.h"
@@ -29,10 +30,13 @@ static void write_health(const struct command_context *ctx, struct buf *page) {
     struct health h = health_of(ctx->monitored, ctx->peers);
     struct findings found = {0};
     prometheus_head(page, "torc_health_findings", "gauge", "What torc-ctl check finds, by group and kind.");
+    struct redundancy wanted = redundancy_applied(h.record);
     health_check_deployment(&h, &found);
+    redundancy_accept(wanted, h.record, &found);
     unsigned problems = write_counts(&found, "", page);
     LIST_EACH(const struct group_settings, g, &ctx->settings->groups, link) {
         health_check_group(&h, g, &found);
+        redundancy_accept(wanted, h.record, &found);
         problems += write_counts(&found, g->name, page);
     }
     prometheus_single(page, "torc_health_problems", "gauge", "Findings that are not notices.", problems);

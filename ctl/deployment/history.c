@@ -3,6 +3,7 @@
 #include "ctl/deployment/history.h"
 #include "common/base/crc.h"
 #include "common/base/panic.h"
+#include "common/metrics/info_text.h"
 #include "common/record/words.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/aof_default.h"
@@ -120,6 +121,9 @@ static void parse(struct history *h, struct slice rest) {
         if (slice_is(word, "revoked")) read_list(next_word(&rest), &h->revoked);
         if (slice_is(word, "users")) read_list(next_word(&rest), &h->users);
         if (slice_is(word, "options")) read_options(next_word(&rest), &h->options);
+        if (slice_is(word, "replicas")) h->redundancy.replicas = (unsigned)info_text_number(next_word(&rest));
+        if (slice_is(word, "sentinels"))
+            h->redundancy.sentinels = (unsigned)info_text_number(next_word(&rest));
         h->is_unfinished |= slice_is(word, "unfinished");
         h->moves |= slice_is(word, "moves");
         h->has_aof_default |= slice_is(word, AOF_DEFAULT_WORD);
@@ -284,6 +288,8 @@ static enum history_result store(struct ctl *c, struct history *h) {
     print_list("accepted", &h->accepted, &text);
     print_list("revoked", &h->revoked, &text);
     print_list("users", &h->users, &text);
+    if (h->redundancy.sentinels)
+        buf_printf(&text, " replicas %u sentinels %u", h->redundancy.replicas, h->redundancy.sentinels);
     for (size_t i = 0; i < h->options.count; i++)
         buf_printf(&text, "%s%s:%s", i ? "," : " options ", process_kind_name(h->options.items[i].tag),
                    h->options.items[i].bytes);
@@ -316,6 +322,7 @@ enum history_result history_store(struct ctl *c, const struct history *h, const 
     if (is_applied) texts_clear(&next.options);
     add_options(&next.options, d);
     if (users) add_users(&next, users, is_applied);
+    next.redundancy = (struct redundancy){d->replicas, d->sentinels};
     next.is_unfinished = !is_applied;
     next.moves = h->moves && !is_applied;
     return store(c, &next);

@@ -1,7 +1,8 @@
 /* What the record remembers of the deployment files that were applied (common/record/applied.h):
  *
  *      salt <hex> files <digest>,… passwords <digest>,… [accepted <digest>,…] [revoked <digest>,…]
- *      [users <checksum>,…] options server:maxmemory,… [unfinished] [moves] [aof-default]
+ *      [users <checksum>,…] [replicas <number> sentinels <number>]
+ *      options server:maxmemory,… [unfinished] [moves] [aof-default]
  *
  * The digests are in the order of their use, and tell an older copy of the file or of a password file from a
  * new one. The record is no secret, and options can hold passwords too, so all digests are salted and slow.
@@ -12,6 +13,7 @@
 #ifndef TORC_CTL_DEPLOYMENT_HISTORY_H
 #define TORC_CTL_DEPLOYMENT_HISTORY_H
 
+#include "common/health/redundancy.h"
 #include "common/record/applied.h"
 #include "ctl/core/ctl.h"
 #include "ctl/deployment/file.h"
@@ -20,7 +22,8 @@ struct history {
     struct buf text;                 /* as it was read */
     char salt[APPLIED_SALT_LEN + 1]; /* empty until a file is stored */
     struct texts files, passwords, accepted, revoked, users;
-    struct texts options; /* the tag is the enum process_kind */
+    struct texts options;         /* the tag is the enum process_kind */
+    struct redundancy redundancy; /* what the latest file asks for */
     bool is_unfinished, moves;
     bool has_aof_default; /* see aof_default.h; only the first history_store can set it */
 };

@@ -1,0 +1,24 @@
+/* A deployment file may ask for no replicas, or for fewer than three sentinels. That is then a notice, so
+ * that `check` and the alerts tell an outage from health. Sentinels take the numbers from the record, and
+ * torc-ctl takes them from its file. */
+#ifndef TORC_COMMON_HEALTH_REDUNDANCY_H
+#define TORC_COMMON_HEALTH_REDUNDANCY_H
+
+#include "common/health/findings.h"
+#include "common/record/record.h"
+
+/* How the two findings end. Sentinels of all releases use these words. */
+#define REDUNDANCY_NO_REPLICA    "if its primary fails, no failover is possible."
+#define REDUNDANCY_FEW_SENTINELS "At least three are needed to tolerate the loss of one."
+
+struct redundancy {
+    unsigned replicas;  /* of each group */
+    unsigned sentinels; /* 0: neither number is known */
+};
+
+/* Of the file that was applied last. Releases up to 0.4.0 do not note it. */
+struct redundancy redundancy_applied(const struct record *r);
+/* Turns the two findings into notices where the deployment has what is wanted. */
+void redundancy_accept(struct redundancy wanted, const struct record *r, struct findings *found);
+
+#endif
