@@ -5,8 +5,7 @@
 #include "common/backup/report.h"
 #include "common/base/mem.h"
 #include "common/base/printable.h"
-#include "common/health/disk.h"
-#include "common/health/refusals.h"
+#include "common/health/single_server.h"
 #include "common/metrics/info_memory.h"
 #include "common/metrics/info_text.h"
 #include "common/sites/standby.h"
@@ -71,14 +70,6 @@ static const struct overview_server no_figures = {.zone = "",
                                                   .keys = NAN,
                                                   .clients = NAN};
 
-static const char *condition_of(struct slice info) {
-    if (info_text_int(info, "master_sync_in_progress")) return "full sync in progress";
-    if (info_text_int(info, "loading")) return "loading its data";
-    if (info_text_is(info, "guard_state", "fenced")) return "waits for the sentinels";
-    if (info_text_is(info, "master_link_status", "down")) return "not connected to a primary";
-    return "";
-}
-
 static double count_keys(struct slice info) {
     double keys = 0;
     struct slice value;
@@ -107,7 +98,7 @@ static struct overview_server describe_server(struct overview *o, const struct c
                                                           : "has not answered yet";
         return out;
     }
-    out.condition = condition_of(info);
+    out.condition = single_server_condition(info);
     if (primary_info.len && out.condition[0] == '\0' && info_text_is(info, "role", "slave"))
         out.lag_bytes = lag_behind(primary_info, info_text_int(info, "slave_repl_offset"));
     out.requests = traffic_requests(&s->traffic.rates);
@@ -332,7 +323,7 @@ static void describe_deployment(struct overview *o, const struct collector *c) {
 
 static void check_server(struct overview *o, const struct overview_server *s, struct slice info) {
     struct findings *out = &o->findings;
-    struct slice not_ready = info_text_field(info, "not_ready_reason");
+    struct findings found = {0};
     if (s->down) {
         findings_add(out, FINDING_NOT_SERVING, NULL, "The server %s does not answer (%s).", s->address,
                      text_of(o, slice_of(o->collector->servers[0]->poller.why)));
@@ -340,26 +331,12 @@ static void check_server(struct overview *o, const struct overview_server *s, st
                      "Wait if CLIENT PAUSE holds it, raise maxclients if it is full, or else read its log.");
     } else if (info.len == 0) {
         o->unchecked = s->condition;
-    } else if (s->condition[0]) {
-        findings_add(out, FINDING_PROBLEM, NULL, "The server is not ready: %s.", s->condition);
-        findings_fix(out, "If this lasts, read its log.");
-    } else if (not_ready.len == 0) {
+    } else if (s->condition[0] == '\0' && !info_text_has(info, "not_ready_reason")) {
         o->unchecked = NEEDS_NEWER_RELEASE;
-    } else if (!slice_is(not_ready, "none")) {
-        findings_add(out, FINDING_PROBLEM, NULL, "The server is not ready. %s", text_of(o, not_ready));
-        findings_fix(out, "If this lasts, look up the error that clients get in troubleshooting.md.");
     }
-    refusals_find(info, "The server", NULL, out);
-    disk_find_problems(info, "The server", NULL, out);
-    if (info_text_is(info, "rdb_last_bgsave_status", "err") ||
-        info_text_is(info, "aof_last_write_status", "err")) {
-        findings_add(out, FINDING_PROBLEM, NULL,
-                     "The server's last attempt to write its data to disk has failed.");
-        findings_fix(out, "Make its dir writable, or free space there.");
-    }
-    if (info_text_field(info, "guard_group").len)
-        findings_add(out, FINDING_NOTICE, NULL,
-                     "Sentinels manage this server. Their view shows the whole deployment.");
+    single_server_check(info, &found);
+    add_printable(o, &found);
+    findings_deinit(&found);
 }
 
 static void check_backups(struct overview *o, struct slice info) {
