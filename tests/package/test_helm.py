@@ -175,6 +175,11 @@ def test_values_beyond_their_limits_are_warned_of(tools, tmp_path, server, advic
     assert objects(done) and len(warnings) == bool(advice) and all(advice in warning for warning in warnings)
 
 
+@pytest.mark.parametrize("size, argument", [("1Gi", 1 << 30), ("0.5 GB", 1 << 29), ("1gb", "1gb")])
+def test_sizes_reach_the_servers_in_a_form_that_they_read(tools, tmp_path, size, argument):
+    assert "--maxmemory %s'" % argument in str(objects(render(tools, tmp_path, server={"options": {"maxmemory": size}})))
+
+
 USUAL = {"nameOverride": "cache", "commonLabels": {"team": "a"}, "commonAnnotations": {"note": "b"}, "podLabels": {"tier": "c"},
          "priorityClassName": "high", "jobs": {"priorityClassName": "low", "podLabels": {"tier": "d"}}, "imagePullPolicy": "Always",
          "imagePullSecrets": [{"name": "own"}], "global": {"imagePullSecrets": ["shared"]}, "serviceAccountName": "account",

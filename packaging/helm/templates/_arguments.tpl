@@ -16,6 +16,10 @@
 {{- if and (eq $name "unixsocketperm") (not (kindIs "string" $value)) (lt 0 (int $value)) (lt (int $value) 512) }}
 {{- fail (printf "%s: YAML has read an octal number as %v; put it in quotes" $path $value) }}
 {{- end }}
+{{- /* The programs read only Redis's forms of a size, so 1.5gb and 1Gi become bytes. */}}
+{{- if and (regexMatch `^\S*(memory|maxdisk|-buffer|-bytes|-size|-len|-value|-larger-than)\S* \d+(\.\d+)? ?[kmgt]i?b?$` $line) (not (regexMatch ` \d+[kmg]b?$` $line)) }}
+{{- $value = include "torc.optionBytes" $value }}
+{{- end }}
 {{- if kindIs "bool" $value }}{{ $value = ternary "yes" "no" $value }}{{ end }}
 - {{ printf "--%s %s" $name (and (kindIs "string" $value) $value | default (toJson $value)) | quote }}
 {{- end }}

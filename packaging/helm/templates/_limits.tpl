@@ -13,8 +13,9 @@
 {{- end }}
 
 {{- define "torc.optionBytes" -}}
-{{- $size := kindIs "slice" . | ternary . (list .) | last | toString | lower -}}
-{{- include "torc.bytes" (dict "size" $size "units" (dict "" 1 "b" 1 "k" 1e3 "m" 1e6 "g" 1e9 "kb" 1024 "mb" 1048576 "gb" 1073741824)) -}}
+{{- $size := kindIs "slice" . | ternary . (list .) | last | toString | lower | replace " " "" | replace "ib" "b" | replace "i" "b" -}}
+{{- include "torc.bytes" (dict "size" $size "units" (dict "" 1 "b" 1 "k" 1e3 "m" 1e6 "g" 1e9 "t" 1e12
+                                                          "kb" 1024 "mb" 1048576 "gb" 1073741824 "tb" 1099511627776)) -}}
 {{- end }}
 
 {{/* A line for each. */}}
