@@ -7,6 +7,7 @@
 #include "ctl/commands/commands.h"
 #include "ctl/core/colocation_pause.h"
 #include "ctl/deployment/access.h"
+#include "ctl/deployment/proxies.h"
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,7 +27,7 @@ static const char usage_tail[] =
     "A sentinel is host:port (default 127.0.0.1:26379). --yes skips confirmations, and --dry-run shows a\n"
     "change without making it. For TLS, use --tls with --cacert file, --cert file, --key file as in\n"
     "redis-cli. If the servers have a password, give --server-password and --server-user; create passes\n"
-    "them to each sentinel. For top, backup, restore, compare, import, abandon and verify,\n"
+    "them to each sentinel. For status, check, top, backup, restore, compare, import, abandon and verify,\n"
     "--server host:port names a server without sentinels, and --group name picks one of several groups\n"
     "that have no slots.\n"
     "--password-file and --server-password-file, or the variables REDISCLI_AUTH and TORC_SERVER_PASSWORD,\n"
@@ -139,16 +140,27 @@ static bool find_deployment(struct ctl *c, const struct ctl_command *command) {
         const char *path = access_find_file(c);
         if (path) return access_trusts(c, path) && access_open(c, path);
     }
+    c->has_no_address = c->sentinels == NULL && c->server == NULL;
     if (c->sentinels == NULL) c->sentinels = default_sentinel;
     return !needs_file || ctl_error(c, "there is neither " DEPLOYMENT_PATH " nor " DEPLOYMENT_LOCAL_PATH
                                        "; name the deployment file with -f");
 }
 
 static int run_connected(struct ctl *c, const struct ctl_command *command, int count, char **words) {
+    c->takes_server = command->flags & CTL_HAS_SERVER;
+    if (c->deployment && !c->server && !c->dry_run) {
+        if (command->flags & CTL_TESTS_PROXIES) c->before_done = proxies_warn;
+        if (command->flags & CTL_NEEDS_PROXIES) c->before_done = proxies_prove;
+    }
     bool ready = !(command->flags & CTL_NEEDS_SENTINEL) || ctl_connect_sentinel(c);
     if (ready && command->flags & CTL_PAUSES_MOVES) ctl_pause_colocation(c);
     int code = ready ? command->run(c, count, words) : ctl_no_sentinel(c);
     ctl_resume_colocation(c);
+    /* Some commands end with a report of their own instead of ctl_done. */
+    if (code == 0 && c->before_done && !c->before_done(c)) code = 1;
+    if (code == 1 && c->lacks_majority &&
+        command->flags & (CTL_NEEDS_SENTINEL | CTL_NEEDS_FILE | CTL_HAS_SERVER))
+        ctl_fail("the sentinels have no majority", "start the missing ones. " CTL_NO_MAJORITY_ADVICE);
     return code;
 }
 

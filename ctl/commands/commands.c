@@ -13,7 +13,7 @@ const struct ctl_command ctl_commands[] = {
      "down\tstop this machine's processes; their data stays\n"
      "  [--all]\tstop those of all machines, at one point\n"
      "  [--force]\tdo not wait until replicas can take over from its primaries\n"},
-    {"apply", ctl_apply, 0, -1, CTL_NEEDS_FILE | CTL_HAS_DRY_RUN,
+    {"apply", ctl_apply, 0, -1, CTL_NEEDS_FILE | CTL_HAS_DRY_RUN | CTL_NEEDS_PROXIES,
      "apply\tshow how the deployment differs from its file, and change it\n"
      "  [--shrink]\twith --yes, also remove members or protect the data less\n"
      "  [--revert]\tthe same, even if a later version of the file was applied\n"
@@ -21,47 +21,49 @@ const struct ctl_command ctl_commands[] = {
      "  [--no-local]\tstart and stop nothing on this machine\n"},
     {"describe", ctl_describe, 0, 2, CTL_NEEDS_SENTINEL,
      "describe [--proxies host:port,…]\tprint a deployment file for a deployment that was set up by hand\n"},
-    {"status", ctl_status, 0, 0, CTL_NEEDS_SENTINEL,
-     "status\tshow the servers, their roles, and any problems\n"},
-    {"check", ctl_check, 0, 1, CTL_NEEDS_SENTINEL,
+    {"status", ctl_status, 0, 0, CTL_HAS_SERVER, "status\tshow the servers, their roles, and any problems\n"},
+    {"check", ctl_check, 0, 1, CTL_HAS_SERVER,
      "check [--ignore-placement]\tlike status, but exit with 1 if there is a problem\n"},
     {"top", ctl_top, 0, 2, CTL_HAS_SERVER,
      "top [--count number]\tshow traffic, servers, hot keys and problems as they change\n"},
     {"create", ctl_create, 0, -1, CTL_HAS_DRY_RUN,
      "create group=primary[,replica…] …\tcreate a deployment from running servers; the groups split the "
      "slots\n"},
-    {"add", ctl_add, 2, 2, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN,
+    {"add", ctl_add, 2, 2, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN | CTL_TESTS_PROXIES,
      "add group host:port\tmake a server a replica of the group; its data is discarded\n"},
-    {"remove", ctl_remove, 1, 2, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN,
+    {"remove", ctl_remove, 1, 2, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN | CTL_TESTS_PROXIES,
      "remove group [host:port]\tstop managing a replica or the whole group; servers keep running\n"},
-    {"failover", ctl_failover, 1, 2, CTL_NEEDS_SENTINEL,
+    {"failover", ctl_failover, 1, 2, CTL_NEEDS_SENTINEL | CTL_TESTS_PROXIES,
      "failover group\tpromote a replica without losing writes\n"
      "failover group --force\tpromote even if acknowledged writes may be lost\n"},
-    {"spread", ctl_spread, 0, 0, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN,
+    {"spread", ctl_spread, 0, 0, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN | CTL_TESTS_PROXIES,
      "spread\teven out the primaries over the machines, with the fewest planned failovers\n"},
-    {"acks", ctl_acks, 2, 3, CTL_NEEDS_SENTINEL,
+    {"acks", ctl_acks, 2, 3, CTL_NEEDS_SENTINEL | CTL_TESTS_PROXIES,
      "acks group number\tset how many replicas must have a write before it is acknowledged\n"
      "  --other-zone\tcount only replicas outside the primary's zone\n"
      "  --other-site\tcount only replicas outside the primary's site\n"},
-    {"home", ctl_home, 2, 4, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES,
+    {"home", ctl_home, 2, 4, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_TESTS_PROXIES,
      "home group site\tkeep the group's primary in this site whenever it can be there\n"
      "home --pin 'prefix*' site\tpin these keys to a group with that home; db2 names a database\n"
      "  --only\tno copy may be in another site\n"
      "  --none\tinstead of a site: remove the home\n"},
-    {"add-shard", ctl_add_shard, 1, -1, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN,
+    {"add-shard", ctl_add_shard, 1, -1,
+     CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN | CTL_TESTS_PROXIES,
      "add-shard group=primary[,replica…]\tmake a shard of empty servers, and move its share of the keys to "
      "it\n"
      "  [--slot-of key]\tmove only this key's slot\n"
      "  [--acks number]\tby default as in the other shards; the options of rebalance apply too\n"
      "  [--any-zone]\tdo not copy their demand for another zone or site\n"},
-    {"remove-shard", ctl_remove_shard, 1, -1, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN,
+    {"remove-shard", ctl_remove_shard, 1, -1,
+     CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN | CTL_TESTS_PROXIES,
      "remove-shard group\tmove its keys to the other shards and remove it; options as for rebalance\n"},
-    {"rebalance", ctl_rebalance, 0, -1, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN,
+    {"rebalance", ctl_rebalance, 0, -1,
+     CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN | CTL_TESTS_PROXIES,
      "rebalance [--by slots|memory|load]\teven out the shards, moving as little as possible\n"
      "  [--weights group=number,…]\ttheir shares; the default is 1\n"
      "  [--sample seconds]\thow long the load is measured\n"
      "  [--bandwidth bytes] [--no-wait]\tthe limit per second, such as 50mb; return once it has started\n"},
-    {"move", ctl_move, 2, -1, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN,
+    {"move", ctl_move, 2, -1, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN | CTL_TESTS_PROXIES,
      "move group ranges\tmove slots with their keys to the group; takes --bandwidth and --no-wait\n"
      "move group --slot-of key\tthe same for the slot of this key\n"},
     {"colocate", ctl_colocate, 1, 3, CTL_NEEDS_SENTINEL,
@@ -72,14 +74,14 @@ const struct ctl_command ctl_commands[] = {
     {"cancel", ctl_cancel, 0, 1, CTL_NEEDS_SENTINEL,
      "cancel\tstop the migration; slots that have moved stay where they are\n"
      "cancel --force\tthe same, if a group of the current move is gone for good\n"},
-    {"slots", ctl_slots, 2, 3, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES,
+    {"slots", ctl_slots, 2, 3, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_TESTS_PROXIES,
      "slots group ranges\tset the slots that the group owns, such as 0-5460,9000; unlike move, without keys\n"
      "slots group ranges --force\tthe same, even if it hides keys (--yes too)\n"},
-    {"pin", ctl_pin, 1, 4, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES,
+    {"pin", ctl_pin, 1, 4, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_TESTS_PROXIES,
      "pin 'prefix*'\tkeep all keys with this prefix in one slot, and move those that exist\n"
      "pin --db number\tthe same for all keys of a database\n"
      "pin ... --max-wait seconds\thow long clients may wait for the keys; 4 by default. Also for unpin\n"},
-    {"unpin", ctl_unpin, 1, 4, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES,
+    {"unpin", ctl_unpin, 1, 4, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_TESTS_PROXIES,
      "unpin 'prefix*', unpin --db number\tend a pin, and spread its keys over the shards\n"},
     {"user", ctl_user, 1, -1, CTL_NEEDS_SENTINEL | CTL_RAW_WORDS,
      "user set name rule…\tcreate or change a user on all members, as ACL SETUSER does\n"
@@ -100,7 +102,7 @@ const struct ctl_command ctl_commands[] = {
      "  [--command text] [--timeout time]\ta shell command that copies $TORC_BACKUP elsewhere; its limit, by "
      "default 1h\n"
      "backup --unschedule\tmake the servers expect no more scheduled backups\n"},
-    {"restore", ctl_restore, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
+    {"restore", ctl_restore, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER | CTL_TESTS_PROXIES,
      "restore folder [--data-only]\treplace all data by a backup, from any number of shards\n"
      "  --functions-from file\ttake only the function libraries of this RDB file; also for import\n"
      "  --ignore-saved-homes\tlet keys leave the only site that had them; also for import\n"
@@ -112,7 +114,7 @@ const struct ctl_command ctl_commands[] = {
     {"compare", ctl_compare, 1, -1, CTL_HAS_SERVER,
      "compare file.rdb …\tlist the keys of RDB files that are missing or different in the live data\n"
      "  --match, --db, --keys\tonly some keys, as for restore\n"},
-    {"import", ctl_import, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
+    {"import", ctl_import, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER | CTL_TESTS_PROXIES,
      "import file.rdb …\treplace all data by that of RDB files, or of append-only files or folders\n"
      "import host:port\tcopy a running Redis or Valkey, or its whole cluster, and follow it\n"
      "  --source-user, --source-password\tthe source's login; also --source-password-file\n"
@@ -136,7 +138,7 @@ const struct ctl_command ctl_commands[] = {
      "transactions resolve\tcommit or abort those whose outcome the servers know\n"
      "  [--lost group]\talso those that only this group could decide; they may be half applied\n"
      "transactions forget\tclear the report of resolutions that a coordinator has contradicted\n"},
-    {"upgrade", ctl_upgrade, 0, -1, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN,
+    {"upgrade", ctl_upgrade, 0, -1, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN | CTL_NEEDS_PROXIES,
      "upgrade\trestart all processes on the installed release, one at a time, without downtime\n"
      "  [--proxies host:port,…]\tthe proxies, if no deployment file names them\n"
      "  [--force]\taccept the problems that check shows, and downtime of a group that lacks replicas\n"
@@ -148,10 +150,10 @@ const struct ctl_command ctl_commands[] = {
     {"recover", ctl_recover, 0, -1, 0,
      "recover [host:port …]\trebuild the sentinels' lost register from the servers\n"
      "recover --new-id host:port …\tmake a new deployment of these clones of servers\n"},
-    {"standby", ctl_standby, 1, 1, CTL_NEEDS_SENTINEL,
+    {"standby", ctl_standby, 1, 1, CTL_NEEDS_SENTINEL | CTL_TESTS_PROXIES,
      "standby site\tmake one of two sites a standby, on which the other does not depend\n"
      "standby --none\tlet its servers and sentinels count like all others again\n"},
-    {"switch", ctl_switch, 1, 1, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN,
+    {"switch", ctl_switch, 1, 1, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN | CTL_TESTS_PROXIES,
      "switch site\tmake the standby the main site, without losing writes\n"},
     {"takeover", ctl_takeover, 1, -1, 0,
      "takeover site [host:port …]\tthe same after the main site is lost; its latest writes may be lost "

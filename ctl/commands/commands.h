@@ -17,6 +17,8 @@ enum {
     CTL_PAUSES_MOVES = 16,  /* with CTL_NEEDS_SENTINEL: automatic moves give way before the command runs */
     CTL_NEEDS_FILE = 32,    /* c->deployment is loaded even with -s; without a file, the command fails */
     CTL_OPENS_FILE = 64,    /* it calls access_open itself */
+    CTL_TESTS_PROXIES = 128, /* with a file, it ends with a warning unless all proxies serve */
+    CTL_NEEDS_PROXIES = 256, /* with a file, it fails unless all proxies serve at its end */
 };
 
 struct ctl_command {

@@ -1,16 +1,43 @@
 /* `torc-ctl status`, `check` and `export`: they print a view of the deployment and change nothing. */
+#include "common/health/redundancy.h"
 #include "ctl/commands/commands.h"
+#include "ctl/commands/server_status.h"
 #include "ctl/core/view.h"
+#include "ctl/deployment/file.h"
 #include "ctl/deployment/proxies.h"
 #include <stdio.h>
 
+#define LOCAL_SERVER "127.0.0.1:6379"
+
 enum fails_on { NO_PROBLEM, ACUTE_PROBLEM, ANY_PROBLEM };
 
-static int show(struct ctl *c, enum fails_on fails_on) {
+static void compare_count(const char *group, const char *noun, unsigned present, unsigned wanted,
+                          struct findings *out) {
+    if (present >= wanted) return;
+    findings_add(out, FINDING_PROBLEM, group, "%s has %u %s%s, but the deployment file asks for %u.",
+                 group ? group : "The deployment", present, noun, present == 1 ? "" : "s", wanted);
+    findings_fix(
+        out, "If this is the current file, run 'torc-ctl up' on each machine, and then 'torc-ctl apply'.");
+}
+
+static void compare_with_file(const struct deployment *d, const struct record *r, struct findings *out) {
+    redundancy_accept((struct redundancy){d->replicas, d->sentinels}, r, out);
+    compare_count(NULL, "shard", r->group_count, d->shards, out);
+    compare_count(NULL, "sentinel", r->sentinel_count, d->sentinels, out);
+    for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++)
+        compare_count(g->name, "replica", g->member_count - 1, d->replicas, out);
+}
+
+static int show_deployment(struct ctl *c, enum fails_on fails_on) {
     struct view v;
     struct buf out = {0};
     bool ok = view_fetch(&v, &c->link) && view_check(&v, &c->link);
-    if (ok) proxies_check(c, &v.record, PROXIES_ALL, &v.findings);
+    if (ok && c->deployment && v.record.group_count) {
+        compare_with_file(c->deployment, &v.record, &v.findings);
+        proxies_check(c, &v.record, PROXIES_ALL, &v.findings);
+        view_complete_fixes(&v.findings);
+    }
+    c->lacks_majority = false; /* the findings say so */
     if (ok && c->json)
         view_print_json(&v);
     else if (ok)
@@ -22,6 +49,19 @@ static int show(struct ctl *c, enum fails_on fails_on) {
     view_deinit(&v);
     buf_deinit(&out);
     return code;
+}
+
+static int show(struct ctl *c, enum fails_on fails_on) {
+    if (c->group) {
+        ctl_fail("--group", "this command shows all groups");
+        return CTL_USAGE;
+    }
+    if (c->server) return server_status_show(c, c->server, fails_on != NO_PROBLEM);
+    if (ctl_connect_sentinel(c)) return show_deployment(c, fails_on);
+    if (c->has_no_address && !c->link.login_rejected && !c->link.timed_out &&
+        server_status_finds_single(c, LOCAL_SERVER))
+        return server_status_show(c, LOCAL_SERVER, fails_on != NO_PROBLEM);
+    return ctl_no_sentinel(c);
 }
 
 int ctl_status(struct ctl *c, int count, char **words) {

@@ -36,6 +36,14 @@ enum step up_wait_for_missing(struct up *u) {
     return up_waits(u, STEP_WAITS_FOR_OTHERS, "Waiting for %s.", buf_cstr(&u->found.missing));
 }
 
+enum step up_wait_for_majority(struct up *u) {
+    const char *advice =
+        u->is_last_step || now_ms(u) >= u->began_ms + SETTLE_MS ? "\n  " CTL_NO_MAJORITY_ADVICE : "";
+    if (u->found.missing.len == 0)
+        return up_waits(u, STEP_WAITS, "Waiting for the sentinels to find each other.%s", advice);
+    return up_waits(u, STEP_WAITS_FOR_OTHERS, "Waiting for %s.%s", buf_cstr(&u->found.missing), advice);
+}
+
 static const struct layout_process *own_proxy(const struct up *u) {
     LAYOUT_FOR(p, &u->layout) {
         if (p->kind == PROCESS_PROXY && !p->is_by_hand && machine_has(&u->machine, p)) return p;

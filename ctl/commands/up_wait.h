@@ -33,6 +33,7 @@ struct up {
 __attribute__((format(printf, 3, 4))) enum step up_waits(struct up *u, enum step step, const char *format,
                                                          ...);
 enum step up_wait_for_missing(struct up *u);
+enum step up_wait_for_majority(struct up *u);
 /* The step for a deployment whose sentinels have a majority. It is done once it has printed the report. */
 enum step up_await_service(struct up *u);
 /* Returns the exit code. `timeout_ms` 0: none was given. `stays`: in the foreground. */

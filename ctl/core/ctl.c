@@ -80,19 +80,24 @@ static bool connect_to_main_site(struct ctl_link *l, int64_t timeout_ms) {
 static bool connect_within(struct ctl *c, int64_t timeout_ms, bool *slow) {
     const char *rest = c->sentinels;
     char at[ADDRESS_MAX], fallback[sizeof(at)] = "", rejected[sizeof(c->link.why)] = "";
+    bool has_voters = false;
+    c->lacks_majority = false;
     while (ctl_next_item(&rest, at, sizeof(at))) {
         if (reach_own_sentinel(c, at, timeout_ms)) {
-            if (!info_text_is(ctl_reply_bytes(ctl_command(&c->link, "INFO", "sentinel", NULL)),
-                              "sentinel_majority", "lost"))
-                return true;
+            struct slice info = ctl_reply_bytes(ctl_command(&c->link, "INFO", "sentinel", NULL));
+            if (!info_text_is(info, "sentinel_majority", "lost")) return true;
+            has_voters |= info_text_int(info, "sentinel_members") > 1;
             if (fallback[0] == '\0') memcpy(fallback, at, sizeof(at));
         }
         if (c->link.login_rejected) memcpy(rejected, c->link.why, sizeof(rejected));
         *slow |= c->link.timed_out;
     }
-    if (fallback[0])
-        return ctl_link_reach(&c->link, fallback, timeout_ms) &&
-               (connect_to_main_site(&c->link, timeout_ms) || ctl_link_reach(&c->link, fallback, timeout_ms));
+    if (fallback[0]) {
+        if (!ctl_link_reach(&c->link, fallback, timeout_ms)) return false;
+        if (connect_to_main_site(&c->link, timeout_ms)) return true;
+        c->lacks_majority = has_voters;
+        return ctl_link_reach(&c->link, fallback, timeout_ms);
+    }
     if (rejected[0] == '\0') return false;
     snprintf(c->link.why, sizeof(c->link.why), "%.170s (-a, --user)", rejected);
     c->link.login_rejected = true;
@@ -111,10 +116,8 @@ bool ctl_connect_sentinel(struct ctl *c) {
 
 int ctl_no_sentinel(const struct ctl *c) {
     if (c->link.login_rejected) return ctl_fail("cannot log in", c->link.why);
-    fprintf(stderr,
-            "torc-ctl: no sentinel answers: %s (tried %s; -s names others, and --server a server without "
-            "sentinels)\n",
-            c->link.why, c->sentinels);
+    fprintf(stderr, "torc-ctl: no sentinel answers: %s (tried %s; -s names others%s)\n", c->link.why,
+            c->sentinels, c->takes_server ? ", and --server a server without sentinels" : "");
     return 1;
 }
 
@@ -190,8 +193,11 @@ void ctl_print_event(const char *event, const char *text) {
     json_print(&j);
 }
 
-int ctl_done(const struct ctl *c, const char *sentence) {
+int ctl_done(struct ctl *c, const char *sentence) {
     if (c->is_step) return 0;
+    bool is_proved = c->before_done == NULL || c->before_done(c);
+    c->before_done = NULL;
+    if (!is_proved) return 1;
     ctl_say(c, "%s\n", sentence);
     if (c->json) ctl_print_event("done", NULL);
     return 0;

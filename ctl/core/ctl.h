@@ -9,6 +9,10 @@
 
 #define CTL_GIVE_UP_MS 5000
 
+#define CTL_NO_MAJORITY_ADVICE                                                                               \
+    "If most sentinels or their folders are lost for good, run 'torc-ctl recover'. At a standby site, "      \
+    "run 'torc-ctl takeover SITE' instead."
+
 struct deployment;
 
 struct ctl {
@@ -20,6 +24,11 @@ struct ctl {
     struct deployment *deployment; /* what the deployment file says (ctl/deployment/access.h), or NULL */
     uint64_t deployment_id; /* that the file's folder remembers; sentinels of others are not used. 0: any */
     bool json, yes, dry_run;
+    bool takes_server;   /* the command obeys --server */
+    bool has_no_address; /* neither an option nor a file gives one, so `sentinels` is the default */
+    bool lacks_majority; /* ctl_connect_sentinel has found a deployment, but no sentinel with a majority */
+    /* Optional. ctl_done runs it once. If it returns false, it has printed why the command fails. */
+    bool (*before_done)(struct ctl *c);
     bool is_quiet;     /* ctl_say prints nothing, for a command that runs as a step of another */
     bool is_step;      /* ctl_done prints nothing, because the command is not the last one */
     char pause_id[24]; /* of its pause of automatic moves (colocation_pause.h); "": none */
@@ -42,8 +51,8 @@ bool ctl_confirm(const struct ctl *c);
 /* The exit code after ctl_confirm returned false: 0 for a dry run, otherwise 1. */
 int ctl_declined(const struct ctl *c);
 /* Prints the last sentence of a change that has succeeded, and with --json the event `done`. Returns the exit
- * code 0. */
-int ctl_done(const struct ctl *c, const char *sentence);
+ * code, which is 0 unless c->before_done fails. */
+int ctl_done(struct ctl *c, const char *sentence);
 /* Prints a line of JSON with the members `event` and, unless it is NULL, `text`. */
 void ctl_print_event(const char *event, const char *text);
 /* Prints "Done." or the error of a reply on c->link, and returns the exit code. */

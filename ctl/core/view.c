@@ -12,6 +12,8 @@
 #include "ctl/core/advice.h"
 #include <stdio.h>
 
+#define RANGES_SHOWN_MAX 8
+
 static int64_t number_field(struct slice reply, const char *name) {
     return info_text_number(resp_field(reply, name).text);
 }
@@ -163,7 +165,7 @@ static void check_without_proof(struct view *v) {
     }
 }
 
-static void complete_fixes(struct findings *found) {
+void view_complete_fixes(struct findings *found) {
     for (unsigned i = 0; i < found->count; i++) {
         struct buf fix = {0};
         buf_append_str(&fix, found->all[i].fix);
@@ -184,7 +186,7 @@ bool view_check(struct view *v, struct ctl_link *l) {
         return true;
     }
     if (findings_read(&v->findings, buf_slice(reply))) {
-        complete_fixes(&v->findings);
+        view_complete_fixes(&v->findings);
         return view_observe(v, l);
     }
     snprintf(l->why, sizeof(l->why), "SENTINEL HEALTH was answered with: %.*s",
@@ -235,15 +237,19 @@ void view_deinit(struct view *v) {
 
 /* --- output --- */
 
-static void print_slots(const struct record *r, unsigned group, struct buf *out) {
-    for (unsigned slot = 0, last, count = 0; r->owner && slot < SLOTS_COUNT; slot = last + 1) {
+static void print_slots(const struct record *r, unsigned group, unsigned ranges_max, struct buf *out) {
+    unsigned count = 0;
+    for (unsigned slot = 0, last; r->owner && slot < SLOTS_COUNT; slot = last + 1) {
         last = slot;
         if (r->owner[slot] != group) continue;
         while (last + 1 < SLOTS_COUNT && r->owner[last + 1] == group)
             last++;
-        buf_printf(out, count++ ? ",%u" : "%u", slot);
+        if (++count > ranges_max) continue;
+        buf_printf(out, count > 1 ? ",%u" : "%u", slot);
         if (last > slot) buf_printf(out, "-%u", last);
     }
+    if (count > ranges_max)
+        buf_printf(out, ",... (%u slots in %u ranges; --json lists all)", r->groups[group].slots, count);
 }
 
 static void print_location(const char *site, const char *zone, struct buf *out) {
@@ -274,6 +280,12 @@ static void print_findings(const struct findings *found, bool notices, struct bu
     }
 }
 
+void view_print_findings(const struct findings *found, struct buf *out) {
+    print_findings(found, true, out);
+    print_findings(found, false, out);
+    if (found->problem_count == 0) buf_append_str(out, "Nothing is wrong.\n");
+}
+
 static const char *owner_name(const struct record *r, unsigned slot) {
     return r->owner && r->owner[slot] != SLOT_MAP_NONE ? r->groups[r->owner[slot]].name : "";
 }
@@ -299,7 +311,7 @@ void view_print(const struct view *v, struct buf *out) {
         const struct record_group *g = &r->groups[i];
         buf_printf(out, "%s: epoch %llu", g->name, (unsigned long long)g->epoch);
         if (g->slots) buf_append_str(out, ", slots ");
-        print_slots(r, i, out);
+        print_slots(r, i, RANGES_SHOWN_MAX, out);
         if (g->acks) buf_printf(out, ", writes wait for %u of its replicas", g->acks);
         if (g->acks && g->other_zone) buf_printf(out, " in other %ss", zones_noun(record_acks_from(g)));
         print_home(&g->home, out);
@@ -320,9 +332,7 @@ void view_print(const struct view *v, struct buf *out) {
     }
     site_statuses_print(&v->sites, out);
     plan_status_print(&v->plan, out);
-    print_findings(&v->findings, true, out);
-    print_findings(&v->findings, false, out);
-    if (v->findings.problem_count == 0) buf_append_str(out, "Nothing is wrong.\n");
+    view_print_findings(&v->findings, out);
 }
 
 /* --- JSON --- */
@@ -362,7 +372,7 @@ static void write_groups(struct json *j, const struct record *r, const struct me
     for (unsigned i = 0; i < r->group_count; i++) {
         const struct record_group *g = &r->groups[i];
         struct buf slots = {0};
-        print_slots(r, i, &slots);
+        print_slots(r, i, SLOTS_COUNT, &slots);
         json_open(j, NULL, '{');
         json_string(j, "name", g->name);
         json_uint(j, "epoch", g->epoch);
@@ -444,6 +454,12 @@ static void write_lines(struct json *j, const struct findings *found, bool notic
     json_close(j, ']');
 }
 
+void view_write_findings(struct json *j, const struct findings *found) {
+    write_lines(j, found, false);
+    write_lines(j, found, true);
+    findings_json(j, found);
+}
+
 void view_print_json(const struct view *v) {
     struct json j = {0};
     json_open(&j, NULL, '{');
@@ -454,9 +470,7 @@ void view_print_json(const struct view *v) {
     write_sentinels(&j, v);
     site_statuses_json(&v->sites, &j);
     write_plan(&j, &v->plan);
-    write_lines(&j, &v->findings, false);
-    write_lines(&j, &v->findings, true);
-    findings_json(&j, &v->findings);
+    view_write_findings(&j, &v->findings);
     json_close(&j, '}');
     json_print(&j);
 }

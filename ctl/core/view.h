@@ -3,6 +3,7 @@
 #ifndef TORC_CTL_VIEW_H
 #define TORC_CTL_VIEW_H
 
+#include "common/base/json.h"
 #include "common/health/findings.h"
 #include "common/health/takeover.h"
 #include "common/sites/site_status.h"
@@ -48,5 +49,11 @@ struct member_view *view_members(const struct view *v, const struct record_group
 void view_deinit(struct view *v);
 void view_print(const struct view *v, struct buf *out);
 void view_print_json(const struct view *v); /* to standard output */
+
+/* Adds -f to the commands in fixes (advice.h). Call it after adding findings to those of view_check. */
+void view_complete_fixes(struct findings *found);
+/* The end of each of the two reports. */
+void view_print_findings(const struct findings *found, struct buf *out);
+void view_write_findings(struct json *j, const struct findings *found);
 
 #endif

@@ -3,12 +3,14 @@
 #include "ctl/deployment/proxies.h"
 #include "common/base/mem.h"
 #include "common/metrics/info_text.h"
+#include "ctl/core/view.h"
 #include "ctl/deployment/machine.h"
 #include "ctl/deployment/proxy_probe.h"
 #include <stdio.h>
 
 #define REACH_MS 1000
-#define POLL_MS  1600 /* the interval of proxy/users/acl_poller.c, and its longest round */
+#define PROOF_MS 10000 /* for the proxies to learn of a change */
+#define POLL_MS  1600  /* the interval of proxy/users/acl_poller.c, and its longest round */
 
 static struct address address_on(const struct deployment *d, unsigned machine) {
     return address_make(d->machines[machine].host, d->ports[PROCESS_PROXY]);
@@ -170,4 +172,49 @@ void proxies_check(const struct ctl *c, const struct record *r, int machine, str
     for (unsigned i = 0; i < count; i++)
         report(c, &probes[i], out);
     mem_free(probes);
+}
+
+/* --- after a change --- */
+
+static void check_with_new_record(struct ctl *c, struct findings *out) {
+    struct view v = {0};
+    if (ctl_connect_sentinel(c) && view_fetch(&v, &c->link)) {
+        proxies_check(c, &v.record, PROXIES_ALL, out);
+    } else {
+        findings_add(out, FINDING_NOT_SERVING, NULL, "The proxies cannot be tested without a sentinel (%s).",
+                     c->link.why);
+        findings_fix(out, "Run 'torc-ctl check'.");
+    }
+    view_deinit(&v);
+}
+
+/* Prints the findings that remain. */
+static bool await_service(struct ctl *c, int64_t limit_ms) {
+    struct findings found = {0};
+    bool serves = false;
+    CTL_WAIT(w, &c->link, limit_ms) {
+        findings_deinit(&found);
+        check_with_new_record(c, &found);
+        serves = findings_first(&found, FINDING_NOT_SERVING) == NULL;
+        if (serves || limit_ms == 0) break;
+        if (ctl_wait_tells(&w)) ctl_say(c, "Waiting for the proxies to reach all shards.\n");
+    }
+    for (unsigned i = 0; i < found.count; i++) {
+        const struct finding *f = &found.all[i];
+        ctl_say(c, "%s: %s %s\n", f->kind == FINDING_NOTICE ? "Notice" : "Problem", f->text, f->fix);
+    }
+    findings_deinit(&found);
+    return serves;
+}
+
+bool proxies_prove(struct ctl *c) {
+    if (await_service(c, PROOF_MS)) return true;
+    ctl_fail("not all clients are served",
+             "any change that this command has made stays; see 'torc-ctl status'");
+    return false;
+}
+
+bool proxies_warn(struct ctl *c) {
+    await_service(c, 0);
+    return true;
 }

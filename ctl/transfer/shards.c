@@ -40,7 +40,7 @@ static bool link_error(struct shards *s, const struct ctl_link *l, const char *a
         return ctl_error(s->ctl, "%s (%s)", l->why,
                          s->spec.source_access ? "--source-password, --source-user"
                                                : "--server-password, --server-user");
-    s->transient = s->layout.version && !ctl_failed_with(l, ERROR_NOPERM);
+    s->transient = s->layout.version && !s->ctl->lacks_majority && !ctl_failed_with(l, ERROR_NOPERM);
     return ctl_error(s->ctl, "%s: %s", address, l->why);
 }
 
