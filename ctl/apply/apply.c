@@ -13,6 +13,7 @@
 #include "ctl/apply/loans.h"
 #include "ctl/apply/options.h"
 #include "ctl/deployment/access.h"
+#include "ctl/deployment/capacity.h"
 #include "ctl/deployment/digests.h"
 #include "ctl/deployment/edits.h"
 #include "ctl/deployment/existence.h"
@@ -364,6 +365,7 @@ static bool still_matches(struct apply *a) {
 static int run(struct apply *a) {
     struct ctl *c = a->c;
     show_plan(a);
+    capacity_warn_everywhere(&a->machine, &a->layout);
     if (!is_allowed(a)) return 1;
     bool differs = a->step_count > 0;
     if (differs && !ctl_confirm(c)) return ctl_declined(c);

@@ -9,6 +9,7 @@
 #include "ctl/commands/commands.h"
 #include "ctl/commands/member_links.h"
 #include "ctl/commands/user_savings.h"
+#include "ctl/core/size_text.h"
 #include <stdio.h>
 
 /* --- changes --- */
@@ -56,8 +57,12 @@ static int change(const struct member_links *m, const char *subcommand, int coun
     struct texts words = {0};
     struct member_link *origin = member_links_any(m);
     begin_change(&words, what->is_of_users ? "ACL" : "CONFIG", subcommand);
-    for (int i = 0; i < count; i++)
-        texts_add(&words, slice_of(args[i]), 0);
+    for (int i = 0; i < count; i++) {
+        struct buf word = {0};
+        size_text_translate(!what->is_of_users && i % 2 ? args[i - 1] : "", args[i], &word);
+        texts_add(&words, slice_of(buf_cstr(&word)), 0);
+        buf_deinit(&word);
+    }
     const struct buf *reply = origin ? ctl_command_despite(&origin->link, ERROR_TRYAGAIN, &words) : NULL;
     int code = 1;
     if (ctl_is_error(reply, ERROR_LOGIN)) {

@@ -15,11 +15,13 @@
 #include "ctl/commands/up_wait.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/all_cores.h"
+#include "ctl/deployment/capacity.h"
 #include "ctl/deployment/children.h"
 #include "ctl/deployment/edits.h"
 #include "ctl/deployment/folder_changes.h"
 #include "ctl/deployment/history.h"
 #include "ctl/deployment/locate.h"
+#include "ctl/deployment/ownership.h"
 #include "ctl/deployment/relocate.h"
 #include "ctl/deployment/retire.h"
 #include "ctl/deployment/units.h"
@@ -106,10 +108,7 @@ static enum step follow_record(struct up *u) {
         return up_waits(u, STEP_WAITS, "Waiting for the sentinels to record the new addresses on %s.",
                         moved->host);
     introduce_to_record(u);
-    if (u->found.has_majority) return up_await_service(u);
-    if (u->found.missing.len == 0)
-        return up_waits(u, STEP_WAITS, "Waiting for the sentinels to find each other.");
-    return up_wait_for_missing(u);
+    return u->found.has_majority ? up_await_service(u) : up_wait_for_majority(u);
 }
 
 /* --- a deployment that does not run --- */
@@ -260,11 +259,14 @@ static int run_up(struct up *u, const struct up_options *options, int64_t timeou
     bool uses_children = options->foreground || options->detach || u->is_all_cores;
     if (!uses_children && geteuid() == 0 && m->runner == &units_runner && !m->runner->prepare(m))
         return ctl_fail("up", u->c->error);
+    capacity_warn_here(m, &u->layout);
     if (u->c->dry_run) return check_edits(u, EDITS_BY_APPLY) ? show_layout(u) : ctl_fail("up", u->c->error);
     if (!machine_is_known(m)) return ctl_fail("this machine is unknown", u->c->error);
     if (!folder_changes_check(m, options->is_new)) return ctl_fail("up", u->c->error);
     look_around(u);
     if (uses_children) m->runner = &children_runner;
+    if (m->runner == &children_runner && !children_have_parent(m) && !ownership_check(m))
+        return ctl_fail("up", u->c->error);
     if (!sets_no_password(u->c) || !check_edits(u, EDITS_BY_START)) return ctl_fail("up", u->c->error);
     bool stays = options->foreground ||
                  (m->runner == &children_runner && !options->detach && !children_have_parent(m));
