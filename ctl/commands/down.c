@@ -8,6 +8,7 @@
 #include "common/health/operations.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/down_handover.h"
+#include "ctl/deployment/edits.h"
 #include "ctl/deployment/folder_changes.h"
 #include "ctl/deployment/includes.h"
 #include "ctl/deployment/running.h"
@@ -270,8 +271,22 @@ static int stop_deployment(struct down *d) {
 
 /* --- the command --- */
 
+/* A rolling restart must not begin with a file that keeps this machine down. Returns whether this one would.
+ */
+static bool name_refused_edits(struct down *d) {
+    if (d->is_forced || d->running.first == NULL || edits_check_restart(&d->machine)) return false;
+    ctl_say(
+        d->c,
+        "WARNING: this machine could not start again beside the others, because 'torc-ctl up' would refuse "
+        "the edited file: %s.\nGo on only if this machine is to stay down, or if all machines are to stop.\n",
+        d->c->error);
+    d->c->error[0] = '\0';
+    return true;
+}
+
 static int stop_machine(struct down *d) {
-    if (name_operations(d) && !ctl_confirm(d->c)) return ctl_declined(d->c);
+    bool stays_down = name_refused_edits(d);
+    if ((name_operations(d) || stays_down) && !ctl_confirm(d->c)) return ctl_declined(d->c);
     bool has_caches = name_caches(d);
     if (!stop(d) || !running_add_own(&d->running) || !has_no_strays(d)) return ctl_fail("down", d->c->error);
     if (has_caches)

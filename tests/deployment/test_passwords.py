@@ -76,7 +76,7 @@ def test_each_edit_takes_effect_after_any_other(sandbox):
 def test_one_machine_does_not_restart_with_another_password(sandbox, old):
     d = start(sandbox, machines=3, password=old)
     set_password(d, "new")
-    d[2].ctl("down")
+    d[2].ctl("--yes", "down")
     assert "'torc-ctl apply'" in refusal(d[2]) and not d[2].pids()
     d[2].ctl("--yes", "apply")
     assert_only_current(d, old)

@@ -12,6 +12,7 @@ import redis
 
 from lib import TIMEOUT_S, Certificates, succeeds, wait_until
 from lib.file_deployment import FileDeployment
+from lib.stops import with_included_persistence
 
 KEYS = {"key:%d" % i: b"%d" % i for i in range(100)}
 ONLY_AOF = {"appendonly": "yes", "save": ""}
@@ -89,11 +90,14 @@ def up_and_crash(machine):
 
 @pytest.mark.parametrize("way", [follow_advice, down_and_up, up_and_crash])
 def test_the_only_copy_survives_each_option(sandbox, way):
-    d, machine = start(sandbox, options=DATA_OPTIONS[0])
+    def written(options):
+        return options if way is follow_advice else with_included_persistence(sandbox, options)
+
+    d, machine = start(sandbox, options=written(DATA_OPTIONS[0]))
     machine.client().mset(KEYS)
     for count, options in enumerate(DATA_OPTIONS[1:], 1):
         machine.client().incr("count")
-        edit(d, options={**options, "timeout": str(1000 + count)})  # so that no file is an older one
+        edit(d, options={**written(options), "timeout": str(1000 + count)})  # so that no file is an older one
         way(machine)
         assert machine.client().mget("count", *KEYS) == [b"%d" % count, *KEYS.values()], options
         assert server_of(machine).config_get(*options) == options
@@ -132,7 +136,7 @@ def test_a_rollback_is_refused_while_a_change_of_the_data_is_pending(sandbox, re
     d, machine = start(sandbox, options=ONLY_AOF, proxy_password_file="../outer")
     d.password = "outer"
     machine.client().mset(KEYS)
-    for name, value in {"dbfilename": "a.rdb", "appendfilename": "a.aof", "appenddirname": "a", "appendonly": "no", "databases": 4}.items():
+    for name, value in {"dbfilename": "a.rdb", "appendfilename": "a.aof", "appenddirname": "a", "databases": 4}.items():
         install(sandbox, current)
         edit(d, options={**ONLY_AOF, name: value})
         assert not is_ready(machine.up())
@@ -445,7 +449,7 @@ def test_included_lines_that_endanger_data_need_shrink(sandbox):
     path.write_text(safe)
     d, machine = start(sandbox, options={"include": str(path)})
     machine.client().mset(KEYS)
-    for file, line in (path, "maxmemory 1000"), (path, "appendonly no"), (path, 'save ""'), (other, "maxmemory 1000"):
+    for file, line in (path, "maxmemory 1000"), (path, "appendonly no"), (other, "maxmemory 1000"):
         path.write_text(safe)
         file.write_text(safe + line)
         edit(d, options={"include": str(file)})

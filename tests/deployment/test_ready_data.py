@@ -15,9 +15,10 @@ def test_a_restart_names_what_is_wrong_with_the_data(sandbox):
     assert is_ready(machine.up())
 
     edit(d, memory=TOTAL // 2)
+    machine.ctl("--yes", "apply", "--shrink", check=False)
     machine.ctl("down")
     output = machine.ctl("up", "--detach", "--timeout", "30", check=False).stdout
     assert not is_ready(output) and "writes" in output
-    edit(d, memory=TOTAL)
+    edit(d, memory=2 * TOTAL)
     machine.ctl("down")
     assert is_ready(machine.up())

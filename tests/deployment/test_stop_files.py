@@ -11,7 +11,7 @@ import pytest
 
 from lib import wait_until
 from lib.file_deployment import FileDeployment
-from lib.stops import PERSISTENCE, have_ended, parent_of, start_without_service, wait_for_finding
+from lib.stops import PERSISTENCE, have_ended, parent_of, start_without_service, wait_for_finding, with_included_persistence
 
 CACHE = {"save": ""}
 RENAMED = {"dbfilename": "other.rdb", "appenddirname": "other", "appendfilename": "other.aof"}
@@ -132,13 +132,13 @@ def test_each_change_of_persistence_keeps_the_latest_data_or_none(sandbox, way):
     """The walk has each pair of different kinds, and the files get other names at every second step."""
     kinds = {"c": CACHE, "s": {}, "a": PERSISTENCE["aof"]}
     walk = "cascsacc"
-    machine = start(sandbox, options=CACHE)
+    machine = start(sandbox, options=with_included_persistence(sandbox, CACHE))
     for number, (old, new) in enumerate(zip(walk, walk[1:])):
         machine.client().set("key", number)
         keeps = old != "c" or (new != "c" and way != "down, edit")
         for step in way.split(", "):
             if step == "edit":
-                edit(machine, options={**kinds[new], **(RENAMED if number % 4 > 1 else {})})
+                edit(machine, options={**with_included_persistence(sandbox, kinds[new]), **(RENAMED if number % 4 > 1 else {})})
             elif step == "down":
                 said = machine.ctl("--yes", "down", *["--all"] * (number % 2)).stdout
                 assert ("data stays" in said, "shard-1 is lost" in said) == (keeps, not keeps), said
@@ -182,10 +182,10 @@ def test_the_files_of_another_shard_do_not_count(sandbox, persistence, name):
 
 @pytest.mark.parametrize("appendonly, current, name", [("no", 1, "dump.rdb"), ("yes", 2, "appendonlydir")])
 def test_an_older_file_of_the_other_kind_does_not_hide_a_loss_at_a_crash(sandbox, appendonly, current, name):
-    machine = start(sandbox, options={"appendonly": "yes"})
+    machine = start(sandbox, options=with_included_persistence(sandbox, {"appendonly": "yes"}))
     folder = server_folder(machine)
     machine.ctl("down")
-    edit(machine, options={"appendonly": appendonly})
+    edit(machine, options=with_included_persistence(sandbox, {"appendonly": appendonly}))
     machine.up()
     machine.client().set("key", "later")
     if appendonly == "no":

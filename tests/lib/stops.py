@@ -22,3 +22,10 @@ def have_ended(*pids):
 def parent_of(pid):
     with open("/proc/%d/stat" % pid) as stat:
         return int(stat.read().split()[3])
+
+
+def with_included_persistence(sandbox, options):
+    """The same options, but a restart is enough to get less persistence: `up` does not hold an included line back for `apply`."""
+    path, rest = sandbox.folder / "persistence.conf", dict(options)
+    path.write_text('appendonly %s\nsave "%s"\n' % (rest.pop("appendonly", "no"), rest.pop("save", "3600 1")))
+    return {**rest, "include": str(path)}
