@@ -20,9 +20,8 @@ static const struct txn_record *record_in_the_way(const struct migration_parts *
     return lock && (commit == NULL || lock->since_ms < commit->since_ms) ? lock : commit;
 }
 
-/* Without transactions, a source does not wait for replicas or a disk that its clients do not wait for. */
+/* Any write may also have used a slot that stays. If a crash undid it here, the target would keep half. */
 static bool is_safe(const struct migration_parts *parts, struct write_point point) {
-    if (!parts->keyspace->txn.was_journaled && record_acks(parts->guard->group) == 0) return true;
     point.promised = exec_durability(parts->exec)->active;
     safety_ask(parts->guard, point, SAFE_AS_PROMISED);
     return safety_is_reached(parts->guard, point, SAFE_AS_PROMISED);

@@ -4,6 +4,7 @@ import pytest
 from lib import succeeds, wait_until
 from lib.moves import plan_status, slot_of, start_move, wait_for_plan
 from lib.scaling import assert_holds, fill
+from lib.transactions import key_on
 
 SLOTS = "0-4000"  # two moves
 SAVE_POINTS = ("--save", "3600 1")
@@ -40,6 +41,26 @@ def test_a_move_waits_for_every_replica_of_the_target(shards, fault):
     target.kill()
     wait_until(lambda: deployment.primary("two") is replica, "the replica is promoted")
     assert_serves(replica, moved_part(data))
+
+
+def test_a_move_hands_over_no_write_that_a_crash_of_the_source_would_undo(shards):
+    """The write has used a slot that moves and one that stays, so the target would keep half of it."""
+    deployment = shards(options=("--appendonly", "yes"))
+    source, client = deployment.primary("one"), deployment.proxy.client()
+    jobs, running = (key_on(deployment, "one", name) for name in ("jobs", "running"))
+    client.rpush(jobs, "job")
+    source.run("DEBUG", "AOF-FLUSH-SLEEP", 600_000_000)
+    worker = deployment.proxy.connect()
+    worker.send("LMOVE", jobs, running, "LEFT", "RIGHT")
+    wait_until(lambda: "cmdstat_lmove" in source.info("commandstats"), "the job has moved in memory")
+    start_move(deployment, "two", str(slot_of(jobs)))
+    wait_until(lambda: "waits for its disk" in str(plan_status(deployment)) or deployment.record().slots["one"] != "0-8191",
+               "the move waits or has committed")
+    source.kill()
+    source.start()
+    wait_for_plan(deployment)
+    wait_until(lambda: succeeds(client.exists, jobs, running), "both slots are served")
+    assert client.llen(jobs) + client.llen(running) == 1
 
 
 def test_removing_the_absent_replica_lets_the_move_go_on(shards):

@@ -83,11 +83,6 @@ static void print_record(const struct txn_record *r, struct buf *out) {
     }
 }
 
-static void journal_message(struct keyspace *ks, struct slice text) {
-    state_journal(ks, &txn_records_state, text);
-    ks->txn.was_journaled = true;
-}
-
 static void journal_change(struct keyspace *ks, const struct txn_record *r, bool dropped) {
     struct buf message = {0};
     if (dropped) {
@@ -96,7 +91,7 @@ static void journal_change(struct keyspace *ks, const struct txn_record *r, bool
     } else {
         print_record(r, &message);
     }
-    journal_message(ks, buf_slice(&message));
+    state_journal(ks, &txn_records_state, buf_slice(&message));
     buf_deinit(&message);
 }
 
@@ -197,7 +192,7 @@ static void load(void *keyspace, struct slice text) {
 }
 
 static void replay(void *keyspace, struct slice text, bool from_primary) {
-    if (apply(keyspace, text)) journal_message(keyspace, text);
+    if (apply(keyspace, text)) state_journal(keyspace, &txn_records_state, text);
 }
 
 static void clear(void *keyspace) {
