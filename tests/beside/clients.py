@@ -58,6 +58,8 @@ class Client:
             self.connection = Connection(self.node.host, self.node.port, buffer_bytes=64 << 10)
             self.connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BYTES)
             self.connection.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if self.node.password:
+                self.connection.run("AUTH", self.node.password)
             self.connection.run(*(("SELECT", self.database) if self.database else ("PING",)))
 
     def reconnect(self) -> None:

@@ -1,9 +1,11 @@
 """The table of conditions. A condition knows nothing of the work: it sets the sizes, delivers the batches, or surrounds the run."""
 import itertools
+import random
 import socket
 import threading
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import NamedTuple
 
 from lib import LEASE_S
@@ -124,9 +126,10 @@ def during_sync(run: Run, work: Action) -> None:
     work()
 
 
-def with_crash(run: Run, work: Action) -> None:
-    """A save begins at a drawn batch. When it is complete, all processes are killed in the midst of the work."""
+def with_crash(run: Run, work: Action, of_all: bool = True) -> None:
+    """A save begins at a drawn batch. When it is complete, all processes or one are killed in the midst of the work."""
     is_due, batches_left = threading.Event(), itertools.count(run.rng.randrange(6), -1)
+    victims = random.Random(run.rng.random())
 
     def work_until_crash() -> None:
         try:
@@ -139,7 +142,11 @@ def with_crash(run: Run, work: Action) -> None:
         began = time.monotonic_ns()
         run.target.save()
         run.has_ended = True
-        run.target.kill()
+        if of_all:
+            run.target.kill()
+        else:
+            run.target.kill_one(victims)
+        run.end()
         run.saved_between = began, time.monotonic_ns()
 
     run.batch_hooks.append(lambda: next(batches_left) or is_due.set())
@@ -163,6 +170,7 @@ CONDITIONS = {
     "sync": Condition(LARGE, surround=during_sync),
     "stall": Condition(SMALL, into_stall),
     "crash": Condition(LARGE // 8, surround=with_crash),
+    "crash_of_one": Condition(LARGE // 8, surround=partial(with_crash, of_all=False)),
     # Unread replies matter most where memory is short.
     "evicting_slow_reader": Condition(LARGE, read_slowly, evicts=True),
     "evicting_pipeline": Condition(SMALL, in_long_pipeline, evicts=True),

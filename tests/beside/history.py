@@ -5,6 +5,7 @@ depth first, and visits each pair of progress and data once. It branches only be
 import collections
 import math
 import reprlib
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -24,6 +25,8 @@ class Request:
     replies: Any = UNKNOWN   # one for each command, or None if WATCH aborted the transaction
     is_transaction: bool = False
     watched: Command = ()
+    lane: frozenset[bytes] = frozenset()  # a connection keeps its order within each lane
+    follows: Sequence["Request"] = ()     # and behind these requests of its other lanes
 
     def __str__(self) -> str:
         text = "; ".join(b" ".join(word[:20] for word in command[:6]).decode("ascii", "ignore") for command in self.commands[:4])
@@ -33,9 +36,10 @@ class Request:
 @dataclass(eq=False)
 class Step:
     request: Request
-    lane: int  # the number of its connection
+    lane: int
     index: int
     writes: bool
+    follows: list["Step"]
     rivals: dict[int, int] = field(default_factory=dict)  # lane -> its last index that overlaps and conflicts with this step
 
 
@@ -84,17 +88,19 @@ def keys_with_ttl(history: list[Request]) -> set[bytes]:
 
 
 def lanes_of(history: list[Request]) -> list[list[Step]]:
-    lanes: dict[str, list[Step]] = {request.connection: [] for request in history}
-    numbers = {connection: number for number, connection in enumerate(lanes)}
+    lanes: dict[tuple, list[Step]] = {(request.connection, request.lane): [] for request in history}
+    numbers = {name: number for number, name in enumerate(lanes)}
+    steps: dict[Request, Step] = {}
     users: dict[bytes, dict[int, list[Step]]] = collections.defaultdict(dict)  # by key and lane
     users_of_all = []
     volatile = keys_with_ttl(history)
     for request in history:
         commands = [command for command in request.commands if command[0] not in WITHOUT_DATA]
-        lane = lanes[request.connection]
+        lane = lanes[request.connection, request.lane]
         keys = set(request.watched).union(*map(keys_of, commands))
         writes = any(SPECS[command[0]].writes for command in commands) or not keys.isdisjoint(volatile)
-        step = Step(request, numbers[request.connection], len(lane), writes)
+        follows = [steps[earlier] for earlier in request.follows]
+        steps[request] = step = Step(request, numbers[request.connection, request.lane], len(lane), writes, follows)
         lane.append(step)
         for key in keys:
             users[key].setdefault(step.lane, []).append(step)
@@ -108,15 +114,31 @@ def lanes_of(history: list[Request]) -> list[list[Step]]:
     return list(lanes.values())
 
 
+def contending_lanes(first: Step, lanes: list[list[Step]], done: tuple[int, ...]) -> set[int]:
+    """The lanes whose steps may have to come before `first`, which ends first. Any other step can as well come after it."""
+    found, pending = {first.lane}, [first]
+    while pending:
+        step = pending.pop()
+        if step.request.began > first.request.ended:
+            continue
+        earlier = [(one.lane, one.index) for one in step.follows if done[one.lane] <= one.index]
+        for lane, index in earlier or step.rivals.items():
+            if done[lane] <= index and lane not in found:
+                found.add(lane)
+                pending.append(lanes[lane][done[lane]])
+    return found
+
+
 def next_steps(lanes: list[list[Step]], done: tuple[int, ...]) -> list[Step]:
     """The steps to try next, with the most likely one last."""
     heads = [lane[count] for lane, count in zip(lanes, done) if count < len(lane)]
-    first_end = min(step.request.ended for step in heads)
-    ready = [step for step in heads if step.request.began <= first_end]
+    first = min(heads, key=lambda step: step.request.ended)
+    ready = [step for step in heads if step.request.began <= first.request.ended and all(done[one.lane] > one.index for one in step.follows)]
     for step in ready:
         if all(done[lane] > index for lane, index in step.rivals.items()):
             return [step]
-    return sorted(ready, key=lambda step: -step.request.began)
+    contending = contending_lanes(first, lanes, done)
+    return sorted((step for step in ready if step.lane in contending), key=lambda step: -step.request.began)
 
 
 def unexplained(history: list[Request], evicts: bool = False) -> str:

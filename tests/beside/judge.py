@@ -15,6 +15,7 @@ from .clients import Ended, Run, together
 from .conditions import CONDITIONS, FULL_CACHE, add_bystander, add_filler
 from .history import Request, unexplained
 from .model import SPECS, WHOLE_READS, keys_of
+from .sharded import unexplained_on_shards
 from .targets import TARGETS, Start
 from .works import WORKS
 
@@ -34,7 +35,10 @@ class Case(NamedTuple):
         return "-".join(self)
 
 
-CASES = [Case(*names) for names in itertools.product(WORKS, CONDITIONS, TARGETS)]
+DEPLOYMENTS = [name for name, row in TARGETS.items() if row.is_deployment]
+SERVER_COLUMNS = list(WORKS), [name for name in CONDITIONS if name != "crash_of_one"], [name for name in TARGETS if name not in DEPLOYMENTS]
+DEPLOYMENT_COLUMNS = list(WORKS), ["crash", "crash_of_one"], DEPLOYMENTS
+CASES = [Case(*names) for columns in (SERVER_COLUMNS, DEPLOYMENT_COLUMNS) for names in itertools.product(*columns)]
 
 
 class Figure(NamedTuple):
@@ -88,15 +92,17 @@ def read_everything(run: Run, node: Node) -> Request:
 
 
 def read_final_data(run: Run) -> list[Request]:
-    """What remains after a crash must be the data of one moment between the start of the save and the crash."""
+    """What remains after a crash must be the data of one moment between the start of the save and the crash.
+    Shards have no common moment to go back to, so they must keep every acknowledged write."""
     if run.saved_between:
         run.target.start()
         run.has_ended = False
     reads = [read_everything(run, run.target.entries[0])]
     run.target.wait_for_replicas()
     reads += [read_everything(run, replica) for replica in run.target.replicas]
-    for read in reads:
-        read.began, read.ended = run.saved_between or (read.began, read.ended)
+    if run.saved_between and not run.target.is_sharded:
+        for read in reads:
+            read.began, read.ended = run.saved_between
     return reads
 
 
@@ -119,14 +125,17 @@ def perform(sandbox: Sandbox, start: Start, program: str, case: Case, seed: str)
         finally:
             is_done.set()
 
+    def unexplained_with(*reads: Request) -> str:
+        return unexplained_on_shards(run.history, *reads) if target.is_sharded else unexplained([*run.history, *reads], condition.evicts)
+
     together(work, lambda: measure(run, is_done, outcome.figures))
     target.kill()
     for client in run.clients:
         client.connection.close()
-    for name, count in collections.Counter(run.repeats).items():
+    for name, count in collections.Counter(() if target.is_sharded else run.repeats).items():
         outcome.figures["repeats of " + name] = Figure(count, REPEATS_FLOOR)
-    if final_reads and (evidence := unexplained(run.history + final_reads, condition.evicts)):
-        is_loss = run.saved_between and not unexplained(run.history, condition.evicts)
+    if final_reads and (evidence := unexplained_with(*final_reads)):
+        is_loss = run.saved_between and not unexplained_with()
         outcome.violations.append(("loss" if is_loss else "order", evidence))
         lines = (f"{one.began} {one.ended} {one} -> {reprlib.repr(one.replies)}\n" for one in run.history + final_reads)
         (sandbox.folder / (target.entries[0].name + ".history")).write_text("".join(lines), encoding="utf-8")

@@ -1,11 +1,16 @@
 """The table of targets: what the clients connect to."""
 import pathlib
+import random
+import subprocess
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from lib import Sandbox, wait_until
+from lib import TIMEOUT_S, Sandbox, wait_until
+from lib.file_deployment import FileDeployment
 from lib.nodes import Node, Server
+
+from .deployed import Child, children_in, kill, kill_with_parents
 
 
 @dataclass
@@ -14,6 +19,7 @@ class Target:
     entries: Sequence[Node]  # clients take them in turn
     primaries: Sequence[Server]
     replicas: Sequence[Server] = ()  # each must end with all the data
+    is_sharded: bool = False
 
     @property
     def serving(self) -> set[Node]:
@@ -27,6 +33,10 @@ class Target:
     def kill(self) -> None:
         for node in (*self.serving, *self.replicas):
             node.kill()
+
+    def kill_one(self, _rng: random.Random) -> None:
+        """Only for the control, which is one process."""
+        self.kill()
 
     def start(self) -> None:
         for node in (*self.serving, *self.replicas):
@@ -52,6 +62,31 @@ class Target:
         return cpu_s, sleeps
 
 
+class Deployed(Target):
+    """Several shards behind proxies. `up` returns when clients are served."""
+
+    def __init__(self, children: Sequence[Child], up: Callable[[], object]) -> None:
+        self.children, self.up = children, up
+        self.servers = [child for child in children if child.name.startswith("server")]
+        super().__init__([child for child in children if child.name == "proxy"],
+                         [server for server in self.servers if server.info("replication")["role"] == "master"], is_sharded=True)
+
+    def save(self) -> None:
+        self.entries[0].client().save()
+
+    def kill(self) -> None:
+        kill_with_parents(self.children)
+
+    def kill_one(self, rng: random.Random) -> None:
+        kill([rng.choice(self.primaries if rng.random() < 0.7 else self.children).pid])
+
+    def start(self) -> None:
+        """Requests that have outlived the crash must end before the data is read."""
+        self.up()
+        wait_until(lambda: all(proxy.info("clients")["connected_clients"] == 1 for proxy in self.entries), "the clients have left")
+        wait_until(lambda: not any(server.info("cluster")["transaction_locks"] for server in self.servers), "no key is locked")
+
+
 def one_server(sandbox: Sandbox, program: str, options: Sequence[str]) -> Target:
     server = sandbox.server(*options, program=program)
     return Target([server], [server])
@@ -64,15 +99,38 @@ def with_replica(sandbox: Sandbox, program: str, options: Sequence[str]) -> Targ
     return Target([primary], [primary], [replica])
 
 
+def plain_up(sandbox: Sandbox, _program: str, _options: Sequence[str]) -> Target:
+    """As on six cores. It takes the default ports, so it needs a network of its own."""
+    def ctl(*words: str) -> None:
+        subprocess.run([sandbox.program("torc-ctl"), *words], cwd=sandbox.folder, stdin=subprocess.DEVNULL, timeout=2 * TIMEOUT_S, check=True)
+
+    sandbox.on_close(ctl, "down")
+    ctl("up", "--detach", "--shards", "3")
+    return Deployed(children_in(sandbox.folder / "torc-data", "127.0.0.1", 6379), lambda: ctl("up", "--detach"))
+
+
+def three_machines(sandbox: Sandbox, _program: str, _options: Sequence[str]) -> Target:
+    """The file in the project's README."""
+    deployment = FileDeployment(sandbox, zones="abc", shards=6, replicas=2, acks=1, options={"maxmemory": "4gb"},
+                                down_after_milliseconds=10000)  # a busy machine must cause no failover
+    deployment.up()
+    port = deployment.settings["ports"]["proxy"]
+    return Deployed([child for one in deployment.machines for child in children_in(one.folder, one.host, port, deployment.password)],
+                    deployment.up)
+
+
 Start = Callable[[Sandbox, str, Sequence[str]], Target]  # gets the server's program, and the condition's options
 
 
 class Row(NamedTuple):
     torc: Start
     control: Start = one_server
+    is_deployment: bool = False
 
 
 TARGETS = {
     "server": Row(one_server),
     "replica": Row(with_replica, with_replica),
+    "up": Row(plain_up, is_deployment=True),
+    "machines": Row(three_machines, is_deployment=True),
 }

@@ -4,23 +4,21 @@ import random
 
 import pytest
 
-from beside.conditions import CONDITIONS
-from beside.judge import CASES, Case, ControlFailed, perform, violations
+from beside.judge import CASES, SERVER_COLUMNS, Case, ControlFailed, perform, violations
 from beside.known import KNOWN
-from beside.targets import TARGETS, Target, one_server
-from beside.works import WORKS
+from beside.targets import Target, one_server
 from lib import ROUNDS
 
 TRIES = 30  # for a known violation to show itself, since some depend on timing
 
 
 def share(seed):
-    """Each round has every condition once, and every work and target at least once."""
+    """Each round has every condition once, and every work and target at least once. Deployments take too long."""
     rng = random.Random(seed)
     cases = set()
     for _ in range(ROUNDS):
-        columns = [itertools.cycle(rng.sample(list(table), len(table))) for table in (WORKS, CONDITIONS, TARGETS)]
-        cases.update(itertools.islice(map(Case, *columns), len(CONDITIONS)))
+        columns = [itertools.cycle(rng.sample(column, len(column))) for column in SERVER_COLUMNS]
+        cases.update(itertools.islice(map(Case, *columns), max(map(len, SERVER_COLUMNS))))
     return cases
 
 
@@ -37,7 +35,9 @@ def seed(pytestconfig):
     return pytestconfig.option.seed
 
 
-def test_case(sandbox, redis_server, case, seed):
+def test_case(sandbox, redis_server, case, seed, request):
+    if case.target == "up":
+        request.getfixturevalue("network")
     try:
         found = violations(sandbox, redis_server, case, seed)
     except ControlFailed as failure:
