@@ -1,4 +1,4 @@
-"""Transfers between accounts on different shards, through the proxy and with `acks 1`, while processes die and slots move.
+"""Transfers between accounts on different shards, through the proxy, while processes die and slots move.
 
 Every reader must see the right sum. Each transfer also counts itself, so a lost or repeated one shows too."""
 import random
@@ -85,10 +85,19 @@ class Writer(Client):
         value = self.method(self, connection, *self.rng.sample(self.bank.accounts, 2), self.rng.randint(1, 50))
         if value is None:
             return False
-        if not self.seen < value <= self.seen + 1 + self.uncertain:
+        if self.bank.loses_no_write and not self.seen < value <= self.seen + 1 + self.uncertain:
             self.wrong.append("%s went from %d to %d" % (self.counter, self.seen, value))
         self.uncertain -= max(0, value - self.seen - 1)
         self.seen = value
+        return True
+
+
+class Mover(Client):
+    """Moves coins by single commands."""
+
+    def step(self, connection):
+        name, *words = self.rng.choice([["RENAMENX"], ["LMOVE", "LEFT", "RIGHT"], ["BLMOVE", "LEFT", "RIGHT", 0.01]])
+        connection.run(name, *("coins:{%s}" % account for account in self.rng.sample(self.bank.accounts, 2)), *words)
         return True
 
 
@@ -102,11 +111,12 @@ class Reader(Client):
 class Bank:
     """Each account has a balance, and a list of coins in the same slot."""
 
-    def __init__(self, sandbox, rng, **settings):
-        self.deployment = Deployment(sandbox, dict.fromkeys(GROUPS, 3), use_ctl=True, server_options=CLUSTER_MODE,
+    def __init__(self, sandbox, rng, replicas=2, acks=1, options=(), movers=0, **settings):
+        self.loses_no_write = acks or not replicas
+        self.deployment = Deployment(sandbox, dict.fromkeys(GROUPS, 1 + replicas), use_ctl=True, server_options=(*CLUSTER_MODE, *options),
                                      **settings).start(replicate=False)
         for group in GROUPS:
-            self.deployment.set_acks(1, group)
+            self.deployment.set_acks(acks, group)
         self.accounts = [key_on(self.deployment, group, "account%d" % i) for group in GROUPS for i in range(3)]
         self.coins = sorted(b"%s/%d" % (account.encode(), i) for account in self.accounts for i in range(2))
         client = self.deployment.proxy.client()
@@ -115,7 +125,7 @@ class Bank:
             client.rpush("coins:{%s}" % account, account + "/0", account + "/1")
         methods = [Writer.by_multi] * 3 + [Writer.by_script, Writer.by_watch, Writer.by_move]
         self.writers = [Writer(self, rng.getrandbits(32), method) for method in methods]
-        self.clients = self.writers + [Reader(self, 0), Reader(self, 1)]
+        self.clients = self.writers + [Reader(self, 0), Reader(self, 1)] + [Mover(self, rng.getrandbits(32)) for _ in range(movers)]
         self.stopping = False
         sandbox.on_close(self.request_stop)
         for thread in self.clients:
@@ -151,7 +161,7 @@ class Bank:
         wait_until_settled(self.deployment)
         connection = self.deployment.proxy.connect()
         assert self.audit(connection) == []
-        for writer in self.writers:
+        for writer in self.writers if self.loses_no_write else ():
             assert writer.seen <= int(connection.run("GET", writer.counter)) <= writer.seen + writer.uncertain
         errors = {error for client in self.clients for error in client.errors}
         assert not [error for error in errors if error.startswith(("CROSSSLOT", "MOVED"))]
@@ -165,6 +175,17 @@ class Bank:
             self.deployment.wait_for_failover(victim)
         self.wait_for_progress()
         self.deployment.recover()
+
+    def crash(self, nodes):
+        """They end at one moment, and start again at once."""
+        for node in nodes:
+            node.pause()
+        for node in nodes:
+            node.kill()
+        for node in nodes:
+            node.start_listening()
+        self.wait_for_progress()
+        self.deployment.wait_until_healthy()
 
     def start_moving(self, rng):
         """Moves the slot of some account to a group that does not have it."""
@@ -226,4 +247,19 @@ def test_primaries_die_while_slots_move(sandbox, rng):
         time.sleep(rng.uniform(0, 0.1))  # chooses the step of the move
         bank.kill_primaries(group)
         wait_for_plan(bank.deployment)
+    bank.close()
+
+
+@pytest.mark.parametrize("replicas", [0, 1])
+def test_any_process_or_all_crash_with_the_defaults_of_a_new_deployment(sandbox, rng, replicas):
+    """With an append-only file, automatic moves take the same steps as these."""
+    bank = Bank(sandbox, rng, replicas, acks=0, options=("--appendonly", "yes"), movers=2, tolerant=True)
+    deployment = bank.deployment
+    everything = [*deployment.servers, *deployment.sentinels, deployment.proxy]
+    for victim in (*GROUPS, "any", "all", "all") * ROUNDS:
+        nodes = {"any": [rng.choice(everything)], "all": rng.sample(everything, len(everything))}.get(victim) or [deployment.primary(victim)]
+        bank.start_moving(rng)
+        time.sleep(rng.uniform(0, 0.1))  # chooses the step of the move
+        bank.crash(nodes)
+        wait_for_plan(deployment)
     bank.close()

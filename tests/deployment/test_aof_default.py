@@ -1,0 +1,102 @@
+"""A new deployment has the append-only file on, and an existing one keeps its settings."""
+import os
+import shutil
+import signal
+
+import pytest
+
+from lib import wait_until
+from lib.file_deployment import FileDeployment
+from lib.stops import have_ended, parent_of
+
+NOTICE = "has no append-only file"
+
+
+def start(sandbox, **settings):
+    deployment = FileDeployment(sandbox, machines=1, shards=1, replicas=0, sentinels=1, down_after_milliseconds=10000, **settings)
+    deployment.up()
+    deployment[0].client().set("key", "value")
+    return deployment, deployment[0]
+
+
+def has_aof(machine):
+    return machine.client(machine.deployment.settings["ports"]["server"]).info("persistence")["aof_enabled"]
+
+
+def apply(deployment, *flags, **settings):
+    deployment.settings.update(settings)
+    deployment.write()
+    return deployment[0].ctl("--yes", "apply", *flags).stdout
+
+
+def crash(machine):
+    pids = [parent_of(machine.pids()["proxy"]), *machine.pids().values()]
+    for number in signal.SIGSTOP, signal.SIGKILL:
+        for pid in pids:
+            os.kill(pid, number)
+    wait_until(lambda: have_ended(*pids), "all processes have ended")
+
+
+@pytest.mark.parametrize("line, expected", [("save 60 1", True), ("appendonly no", False), ('save ""', False)])
+def test_an_included_file_may_say_otherwise(sandbox, line, expected):
+    (sandbox.folder / "redis.conf").write_text(line)
+    deployment, machine = start(sandbox, options={"include": str(sandbox.folder / "redis.conf")})
+    assert "==>" not in apply(deployment) and has_aof(machine) == expected
+
+
+def test_the_default_holds_whenever_the_file_leaves_it_open(sandbox):
+    deployment, machine = start(sandbox, options={"appendonly": "yes"})
+    steps = [({}, True), ({"save": ""}, False), ({}, True), ({"appendonly": "no"}, False), ({}, True)]
+    for number, (options, expected) in enumerate(steps):
+        said = apply(deployment, *["--shrink"] * (not expected), options={**options, "timeout": 1000 + number})
+        assert has_aof(machine) == expected and NOTICE not in said, options
+    crash(machine)
+    assert "Ready" in machine.up() and has_aof(machine) and machine.client().get("key") == b"value"
+
+
+def test_the_default_outlives_the_sentinels_folders(sandbox):
+    deployment, machine = start(sandbox)
+    machine.ctl("down")
+    shutil.rmtree(next(machine.folder.glob("sentinel-*[0-9]")))
+    machine.up()
+    apply(deployment)
+    machine.ctl("down")
+    assert "Ready" in machine.up() and has_aof(machine)
+
+
+@pytest.mark.parametrize("creator", ["this", "latest_release", "released"])
+def test_later_machines_and_lost_folders_follow_the_creation(sandbox, request, creator):
+    current, is_new = sandbox.build, creator == "this"
+    sandbox.build = current if is_new else request.getfixturevalue(creator)
+    deployment, first = start(sandbox)
+    first.ctl("down")
+    sandbox.build = current
+    said = first.up()
+    assert "Ready" in said and (NOTICE in said) != is_new
+    second = deployment.add_machine()
+    deployment.settings["replicas"] = 1
+    deployment.write()
+    second.up()
+    assert has_aof(second) == is_new
+    apply(deployment)
+    second.ctl("down")
+    shutil.rmtree(second.folder)
+    second.up()
+    assert has_aof(first) == has_aof(second) == is_new
+    assert NOTICE not in apply(deployment, options={"appendonly": "yes"}) and has_aof(first) and has_aof(second)
+
+
+@pytest.mark.parametrize("release", ["latest_release", "released"])
+def test_an_earlier_release_starts_with_the_latest_data(sandbox, request, release):
+    """Its `up` turns the append-only file off, beside an outdated snapshot. On the way back, the append-only file is the outdated one."""
+    current, earlier = sandbox.build, request.getfixturevalue(release)
+    _, machine = start(sandbox)
+    machine.client().save()
+    machine.client().set("key", "after the snapshot")
+    crash(machine)
+    sandbox.build = earlier
+    machine.up()
+    assert machine.client().getset("key", "rolled back") == b"after the snapshot"
+    machine.ctl("down")
+    sandbox.build = current
+    assert "Ready" in machine.up() and machine.client().get("key") == b"rolled back" and has_aof(machine)
