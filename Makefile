@@ -308,8 +308,10 @@ $(OUT)/tests/%_test: LDFLAGS_ALL += $(if $(MOLD),-fuse-ld=mold)
 MOLD := $(shell command -v mold)
 endif
 $(OUT)/tests/unit/ctl/balance_test: $(call obj,ctl/scaling/balance.c)
-$(OUT)/tests/unit/ctl/layout_test: $(call obj,ctl/deployment/file.c ctl/deployment/yaml_text.c ctl/deployment/layout.c ctl/core/address.c)
+$(OUT)/tests/unit/ctl/layout_test: $(call obj,ctl/deployment/file.c ctl/deployment/yaml_text.c ctl/deployment/layout.c ctl/core/address.c \
+	ctl/core/size_text.c)
 $(OUT)/tests/unit/ctl/layout_test: LIBS += -lyaml
+$(OUT)/tests/unit/ctl/size_text_test: $(call obj,ctl/core/size_text.c)
 $(OUT)/tests/unit/ctl/sizes_test: $(call obj,ctl/deployment/sizes.c)
 $(OUT)/tests/unit/ctl/whole_sets_test: $(call obj,ctl/scaling/balance.c ctl/scaling/whole_sets.c)
 $(SIM_TESTS) $(PROXY_SIM_TESTS) $(SENTINEL_SIM_TESTS): $(call obj,tests/unit/support/filter.c)
