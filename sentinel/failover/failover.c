@@ -445,9 +445,9 @@ static int64_t step_detach(struct failover *f, int64_t now_us) {
     bool has_proof = quorum && best_candidate(f, true, &(struct member_position){0});
     int64_t standby_us = standby_wait_until_us(f, &data, has_proof, is_empty(f, &data));
     if (standby_us > until_us) until_us = standby_us;
-    if (f->hold || until_us == INT64_MAX) return INT64_MAX;
+    if (f->hold) return INT64_MAX;
     int64_t boot_us = forced ? 0 : hold_boot_deadline_us(f, chosen, &data);
-    if (now_us < boot_us) {
+    if (now_us < boot_us && until_us <= boot_us) {
         f->hold = HOLD_BOOTING;
         return boot_us;
     }

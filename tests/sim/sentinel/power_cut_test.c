@@ -34,7 +34,7 @@ struct cut {
 struct outcome {
     unsigned chosen;
     int at_s;
-    bool has_shown_wait, admits_timeout;
+    bool hides_wait, admits_timeout;
 };
 
 static void make_record(struct record *r) {
@@ -78,7 +78,7 @@ static struct outcome elect(const struct cut *cut) {
         for (unsigned i = 0; i < MEMBERS; i++)
             report(f, &r, cut, i, result.at_s);
         if (failover_candidate(f)[0]) break;
-        result.has_shown_wait |= failover_hold(f) == HOLD_BOOTING;
+        if (result.at_s > STEP_S && failover_hold(f) != HOLD_BOOTING) result.hides_wait = true;
     }
     for (struct failover_out out; failover_next(f, &out);) {
         if (out.kind != FAILOVER_OUT_PROPOSE) continue;
@@ -107,7 +107,7 @@ static const char *violation(const struct cut *cut) {
         return "saved writes are lost";
     /* The lease and the wait for stragglers take a step each. */
     if (result.at_s > due_s + 2 * STEP_S) return "the group waits needlessly";
-    if (result.has_shown_wait != (due_s > 0)) return "the status is wrong";
+    if (result.hides_wait) return "the status does not show the wait";
     return result.admits_timeout != (waits && has(cut, GONE)) ? "the notice is wrong" : NULL;
 }
 
