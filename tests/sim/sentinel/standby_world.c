@@ -12,15 +12,16 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#define SERVERS     4
-#define SUBSETS     (1u << SERVERS)
-#define MAIN_SITE   3u      /* its servers, as a set */
-#define NEWS_US     1000000 /* a restarted sentinel needs this long to reach the other site */
-#define REGISTERS   3
-#define RECORDS_MAX 30000
-#define STATES_MAX  20000000
-#define SOME_RUN    "1111111111111111111111111111111111111111"
-#define TAKEN_OVER  "taken-over yes\n" /* an unknown line, which all records after a takeover inherit */
+#define SERVERS      4
+#define SUBSETS      (1u << SERVERS)
+#define MAIN_SITE    3u         /* its servers, as a set */
+#define ALL_WAITS_US 1200000000 /* outlasts each bounded wait of a failover */
+#define NEWS_US      1000000    /* a restarted sentinel needs this long to reach the other site */
+#define REGISTERS    3
+#define RECORDS_MAX  30000
+#define STATES_MAX   20000000
+#define SOME_RUN     "1111111111111111111111111111111111111111"
+#define TAKEN_OVER   "taken-over yes\n" /* an unknown line, which all records after a takeover inherit */
 
 struct server {
     uint32_t fence, data_epoch;
@@ -305,7 +306,7 @@ static void fail_over(struct world *w, const struct step *step) {
     }
     /* A handover that has to wait only confirms its primary. */
     uint16_t result =
-        run_failover(&after, record, step->object, target ? target->id : NULL, target ? 0 : 20000000);
+        run_failover(&after, record, step->object, target ? target->id : NULL, target ? 0 : ALL_WAITS_US);
     if (result == 0) return;
     *w = after;
     w->left.failovers -= !is_free;
