@@ -9,7 +9,9 @@ static const char *explain_loss(const struct record_group *g, const char *cause)
     if (strcmp(cause, " timeout") == 0)
         return "Its servers had crashed, and not all were back in time. A late server may have more writes "
                "in its files, and sets them aside when it returns.";
-    if (g->member_count == 1) return "Its only server had ended without saving its data.";
+    if (g->member_count == 1)
+        return "Its only server had ended without an orderly stop. With an append-only file, the crash of "
+               "the process alone loses no write.";
     if (record_active_replicas(g) + 1 < g->member_count)
         return "Several servers had crashed, and the main site's best copy was promoted. No standby server "
                "had reported more.";
