@@ -248,7 +248,7 @@ def test_mistakes_change_nothing(sandbox):
         said = refusal(machine, "--yes", "apply", "--shrink")
         assert "'torc-ctl up'" in said and "Remove" not in said
     assert "Remove" not in first.up() and first.pids() == pids[0]
-    first.ctl("config", "set", "save", "")
+    first.ctl("config", "set", "save", "", "appendonly", "no")
     assert "no persistence" in refusal(second, "up", "--detach")
     set_hosts(deployment, 2, 3)
     clone = deployment.add_machine()

@@ -129,7 +129,7 @@ def test_no_command_reaches_a_deployment_that_has_taken_the_ports(place, sandbox
 def test_a_process_that_cannot_start_ends_the_parent(place):
     place.ctl("up", "--detach", "--shards", "1")
     place.ctl("down")
-    (place.folder / "server-7001/dump.rdb").write_text("damaged")
+    next(place.folder.glob("server-7001/appendonlydir/*.base.rdb")).write_text("damaged")
     assert "server-7001 ends as soon as it starts" in place.ctl("up", code=1)
     assert not place.pids()
 

@@ -21,7 +21,7 @@ ONLY_AOF = {"appendonly": "yes", "save": ""}
 DATA_OPTIONS = [
     {"appendonly": "yes"},
     {"appendonly": "no"},  # after a crash, there is no snapshot yet
-    {"dbfilename": "shop.rdb"},
+    {"appendonly": "no", "dbfilename": "shop.rdb"},
     {**ONLY_AOF, "dbfilename": "other.rdb"},  # beside an outdated append-only file
     {**ONLY_AOF, "appendfilename": "log.aof"},
     {**ONLY_AOF, "appenddirname": "journal", "appendfilename": "both.aof"},

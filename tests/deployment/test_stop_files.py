@@ -130,7 +130,7 @@ def test_a_stop_writes_deleted_files_again(sandbox, persistence, pattern, way):
 @pytest.mark.parametrize("way", ["edit, down", "down, edit", "edit, up, signal"])
 def test_each_change_of_persistence_keeps_the_latest_data_or_none(sandbox, way):
     """The walk has each pair of different kinds, and the files get other names at every second step."""
-    kinds = {"c": CACHE, "s": {}, "a": PERSISTENCE["aof"]}
+    kinds = {"c": CACHE, "s": PERSISTENCE["snapshots"], "a": PERSISTENCE["aof"]}
     walk = "cascsacc"
     machine = start(sandbox, options=with_included_persistence(sandbox, CACHE))
     for number, (old, new) in enumerate(zip(walk, walk[1:])):

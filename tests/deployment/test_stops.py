@@ -228,7 +228,7 @@ def test_a_shard_that_has_lost_its_files_waits_for_them_or_for_the_operator(sand
 
 
 def test_a_snapshot_that_is_missing_after_a_crash_is_named(sandbox):
-    deployment = FileDeployment(sandbox, machines=1, shards=1, replicas=0)
+    deployment = FileDeployment(sandbox, machines=1, shards=1, replicas=0, options=PERSISTENCE["snapshots"])
     deployment.up()
     machine, folder = deployment[0], primary_folder(deployment)
     machine.client(deployment.settings["ports"]["server"]).save()
