@@ -58,10 +58,16 @@ static bool is_elsewhere(const struct running *r, const struct record_member *m)
     return !m->standby && strcmp(m->host, r->own_host) != 0;
 }
 
-/* A primary that does not answer is the sentinels' to replace. */
+static bool is_listed(const struct handovers *s, const char *group) {
+    for (unsigned i = 0; i < s->count; i++)
+        if (strcmp(s->all[i].group, group) == 0) return true;
+    return false;
+}
+
+/* A role may come here during the wait. Each shard is handed over only once, or machines that stop together
+ * would pass it back and forth. A primary that does not answer is the sentinels' to replace. */
 static void list_primaries(struct handovers *s) {
     const struct record *r = &s->view.record;
-    s->all = mem_zalloc((r->group_count + 1) * sizeof(*s->all));
     for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++) {
         const struct running_process *p = find_local(s->running, record_primary(g));
         bool has_replica = false;
@@ -69,6 +75,8 @@ static void list_primaries(struct handovers *s) {
             has_replica |= is_elsewhere(s->running, &g->members[i]);
         if (!has_replica || p == NULL || !resp_client_is_up(&p->conn) || ctl_is_error(&p->reply, ERROR_BUSY))
             continue;
+        if (is_listed(s, g->name)) continue;
+        s->all = mem_realloc(s->all, (s->count + 1) * sizeof(*s->all));
         struct handover *h = &s->all[s->count++];
         *h = (struct handover){.primary = p, .least_lag_bytes = INT64_MAX};
         memcpy(h->group, g->name, sizeof(h->group));
@@ -132,7 +140,7 @@ static bool advance(struct handovers *s, struct handover *h, struct ctl_wait *w)
         return true;
     }
     const struct member_view *primary = view_members(&s->view, g) + (record_primary(g) - g->members);
-    if (w->looks == 1 || ctl_wait_every(w, LAG_MS)) h->offset = primary->offset;
+    if (h->offset == 0 || ctl_wait_every(w, LAG_MS)) h->offset = primary->offset;
     struct prospect p = find_prospect(s, h, g);
     if (p.best == NONE_RUNS) return skip(s, h, p.why);
     if (!has_majority(&s->view)) return skip(s, h, "too few sentinels are running for a failover");
@@ -171,6 +179,7 @@ static bool advance_all(struct handovers *s) {
         bool is_due = false;
         view_deinit(&s->view);
         bool is_known = takeover_observe(&s->view, s->link, NULL);
+        if (is_known) list_primaries(s);
         for (struct handover *h = s->all; h < s->all + s->count; h++) {
             if (h->state != HANDOVER_DUE) continue;
             if (!(is_known ? advance(s, h, &w) : skip(s, h, "the sentinel does not answer"))) return false;

@@ -180,6 +180,16 @@ enum step up_await_service(struct up *u) {
     return up_report(&report) ? STEP_DONE : STEP_WAITS;
 }
 
+/* This machine may be waiting for a primary that loads elsewhere, or for its turn at a full sync. */
+static void follow_other_servers(struct up *u, struct ctl_wait *w) {
+    uint64_t before = u->others_progress;
+    if (!u->found.has_majority || !ctl_wait_every(w, TAKEOVER_SAY_MS) ||
+        now_ms(u) < u->progress_ms + SETTLE_MS)
+        return;
+    takeover_wait_ask(u->c, w, NULL, &u->others_progress);
+    if (u->others_progress != before) u->progress_ms = now_ms(u);
+}
+
 static int fail_late(const struct up *u, bool stays) {
     if (u->awaits_servers)
         return ctl_fail("up", stays ? "this machine's servers are not ready to take over in time"
@@ -203,6 +213,7 @@ int up_step_until_done(struct up *u, enum step (*take_step)(struct up *), int64_
         if (step == STEP_DONE) break;
         if (step == STEP_FAILED) return ctl_fail("up", c->error);
         if (!u->awaits_servers && look_at_servers(u).is_loading) step = STEP_WAITS;
+        if (step == STEP_WAITS && !u->is_last_step) follow_other_servers(u, &w);
         if (step != STEP_WAITS_FOR_OTHERS) ctl_wait_progress(&w);
         bool leaves = timeout_ms == 0 && !stays;
         if (leaves && w.stalled_ms >= OTHERS_WAIT_MS) {

@@ -23,10 +23,10 @@ struct up {
     bool leaves_creation;      /* its last settings have failed, and are left to `apply` */
     bool is_all_cores, is_lost, resets_passwords;
     int64_t began_ms, serving_since_us;
-    /* Of this machine's servers that load, sync or build indexes: */
-    uint64_t progress;
-    int64_t progress_ms, told_ms; /* when it last changed, and was last shown */
-    int64_t deadline_us;          /* of --timeout, or 0 */
+    /* Of the servers that load, sync or build indexes: */
+    uint64_t progress, others_progress; /* on this machine, and on any */
+    int64_t progress_ms, told_ms;       /* when either last changed, and was last shown */
+    int64_t deadline_us;                /* of --timeout, or 0 */
 };
 
 /* Says what it waits for, whenever that changes. Returns `step`. */

@@ -39,10 +39,32 @@ static bool is_meant(const struct record_group *g, const char *group) {
     return group == NULL || strcmp(group, g->name) == 0;
 }
 
-bool takeover_observe(struct view *v, struct ctl_link *l, const char *group) {
+static bool observe(struct view *v, struct ctl_link *l, const char *group) {
     if (!view_fetch(v, l) || !view_check(v, l)) return false;
     for (const struct record_group *g = v->record.groups; g < v->record.groups + v->record.group_count; g++)
         if (is_meant(g, group) && !observe_group(l, g, view_members(v, g))) return false;
+    return true;
+}
+
+static bool has_new_epoch(const struct record *r, struct ctl_link *l) {
+    struct view now;
+    bool is_known = view_fetch(&now, l), has = false;
+    for (unsigned i = 0; is_known && i < r->group_count; i++) {
+        const struct record_group *g = record_group(&now.record, slice_of(r->groups[i].name));
+        has |= g && g->epoch != r->groups[i].epoch;
+    }
+    view_deinit(&now);
+    return has;
+}
+
+/* After a promotion between two requests, the states would not match the record's roles. */
+bool takeover_observe(struct view *v, struct ctl_link *l, const char *group) {
+    *v = (struct view){0};
+    CTL_WAIT(w, l, CTL_WAIT_BRIEF_MS) {
+        view_deinit(v);
+        if (!observe(v, l, group)) return false;
+        if (!has_new_epoch(&v->record, l)) break;
+    }
     return true;
 }
 

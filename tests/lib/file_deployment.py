@@ -65,7 +65,7 @@ class Machine:
         """Works whatever a test has done to the file."""
         if self.folder.exists():
             self.file.write_text(yaml.safe_dump({"machines": [self.host], "folder": "data", "options": {"protected-mode": "no"}}))
-            done = self.ctl("down", check=False)
+            done = self.ctl("down", "--force", check=False)
             for pid in self.pids().values():
                 os.kill(pid, signal.SIGKILL)
             assert done.returncode == 0, done.stdout

@@ -1,0 +1,81 @@
+"""`up` and `down` go by whether a server is ready to take over."""
+import pytest
+import redis
+
+from deployment.test_ready import KEYS, edit, is_ready, start
+from lib import wait_until
+
+MB = 1 << 20
+
+
+def start_pair(sandbox, **options):
+    """Returns the deployment, and clients of its primary and replica. They run on the first two machines."""
+    d, _ = start(sandbox, machines=3, shards=1, replicas=1, options={"enable-debug-command": "yes", **options})
+    primary, replica = (machine.client(d.settings["ports"]["server"]) for machine in d.machines[:2])
+    assert primary.info()["role"] == "master"
+    return d, primary, replica
+
+
+def await_obstacle(server, word):
+    wait_until(lambda: server.info("replication")["takeover_obstacle"] == word, "the obstacle is " + word)
+    assert server.info("replication")["takeover_ready"] == (word == "none")
+
+
+def hold_load(d, _primary, replica):
+    wait_until(lambda: replica.dbsize() == len(KEYS), "the replica has the keys")
+    d[1].ctl("down")
+    edit(d, options={**d.settings["options"], "key-load-delay": 300000})
+    d[1].ctl("up", "--detach", "--timeout", 1, check=False)
+    return lambda: replica.config_set("key-load-delay", 0)
+
+
+def hold_indexes(_d, primary, replica):
+    primary.hset("document", "v", "ab")
+    replica.execute_command("DEBUG", "PAUSE-CRON", 1)  # so its vector stays unlinked
+    primary.execute_command(*"FT.CREATE i SCHEMA v VECTOR HNSW 6 TYPE INT8 DIM 2 DISTANCE_METRIC L2".split())
+    return lambda: replica.execute_command("DEBUG", "PAUSE-CRON", 0)
+
+
+@pytest.mark.parametrize("word, hold", [("loading", hold_load), ("indexes", hold_indexes)])
+def test_up_and_down_wait_for_a_replica_that_will_be_ready(sandbox, word, hold):
+    d, primary, replica = start_pair(sandbox, appendonly="no")
+    d[2].client().mset(KEYS)
+    release = hold(d, primary, replica)
+    try:
+        await_obstacle(replica, word)
+        runs = [d[1].spawn("up", "--detach"), d[0].spawn("down")]
+        wait_until(lambda: all("of shard-1, which" in run.log_path.read_text() for run in runs), "both show the progress")
+        assert all(word in run.log_path.read_text() for run in runs) and d[0].client().get("key:1") == b"1"
+    finally:
+        release()
+    assert [run.wait() for run in runs] == [0, 0] and "WARNING" not in runs[1].log_path.read_text()
+    assert d[2].client().mget(KEYS) == list(KEYS.values())
+    assert "WARNING: shard-1 may serve no clients" in d[1].ctl("down").stdout
+
+
+def test_full_memory_is_an_obstacle_only_under_a_lower_limit(sandbox):
+    d, primary, replica = start_pair(sandbox, maxmemory=20 * MB)
+    primary.setrange("large", 30 * MB, "x")
+    with pytest.raises(redis.ResponseError, match="maxmemory"):
+        primary.set("more", 1)
+    await_obstacle(replica, "memory")
+    output = d[1].up()
+    assert "refuses writes" in output and "take over" not in output and not is_ready(output)
+
+    primary.config_set("maxmemory", 100 * MB)
+    pids, done = d[0].pids(), d[0].ctl("down", check=False)
+    assert done.returncode == 1 and "maxmemory" in done.stdout and "down --force" in done.stdout and d[0].pids() == pids
+    for words in ["check"], ["failover", "shard-1"]:
+        done = d[2].ctl(*words, check=False)
+        assert done.returncode == 1 and "more data than its maxmemory holds" in done.stdout, done.stdout
+
+    primary.config_set("maxmemory", 20 * MB)
+    assert "has taken over shard-1" in d[0].ctl("down").stdout
+
+
+def test_the_members_of_a_shard_get_equal_limits(sandbox):
+    d, _ = start(sandbox, machines=3, shards=2, replicas=1, memory="120mb")
+    infos = [machine.client(int(name.split("-")[1])).info() for machine in d.machines for name in machine.pids() if "server" in name]
+    assert len({(info["guard_group"], info["maxmemory"]) for info in infos}) == 2
+    runs = [machine.spawn("down") for machine in d.machines]  # none may wait for another one
+    assert [run.wait() for run in runs] == [0, 0, 0]
