@@ -5,7 +5,7 @@ const struct ctl_command ctl_commands[] = {
     {"up", ctl_up, 0, -1, CTL_OPENS_FILE | CTL_HAS_DRY_RUN,
      "up\tstart this machine's part of the deployment file; without one, a shard per two cores\n"
      "  [--foreground | --detach]\trun the processes as children, even under systemd; or in the background\n"
-     "  [--timeout seconds]\tfail unless clients are served within this time\n"
+     "  [--timeout seconds]\tfail unless clients are served and its servers are ready by then\n"
      "  [--new]\tcreate it although it has existed, after all its data was lost\n"
      "  [--reset-passwords]\tuse the password files, even if the passwords were changed since\n"
      "  [--folder path] [--port number]\twithout a file; also --shards, --replicas and --password-file\n"},
