@@ -127,7 +127,7 @@ static void store_local_changes(struct guard *g) {
 static void track_replica_progress(struct guard *g) {
     const struct uplink *u = &g->parts.repl->uplink;
     if (g->parts.persist->data_dropped) {
-        if (u->reload == RELOAD_NONE) g->data_complete = false;
+        if (u->old_data == OLD_DATA_GONE) g->data_complete = false;
         g->caught_up_epoch = GUARD_NO_EPOCH;
     }
     /* A snapshot has all that this server ever acknowledged, which is what a fence quorum needs. Readers and

@@ -327,6 +327,7 @@ static void task_done(void *owner, const char *error) {
     case PERSIST_EMPTIED:
     case PERSIST_NOTHING: break;
     }
+    if (p->begun >= p->synced.snapshot && !(error && p->flushed)) p->synced.awaits_save = false;
     if (!p->flushed) wait_answer_all(&p->emptiers, NULL);
     p->flushed = p->cancelled = false;
 }
@@ -375,11 +376,12 @@ static void begin_task(struct persist *p) {
     if (p->snapshot_takes_lock) conf.lock_holder = buf_cstr(&p->locks.self);
     if (p->task == PERSIST_BGSAVE) log_notice(p->log, "Background saving started");
     p->begun_offset = conf.point.offset;
-    p->snapshot = snapshot_begin(&conf, task_done, p);
+    p->snapshot = synced_begin_snapshot(&p->synced, &p->origin, &conf, task_done, p);
 }
 
 static bool can_begin(const struct persist *p) {
     if (p->not_before_us > io_now_us(p->io) && p->wanted != PERSIST_SHUTDOWN) return false;
+    if (p->synced.is_offered && p->synced.file.aof_base) return false; /* the rewrite goes first */
     return p->snapshot == NULL && p->load == NULL && p->keyspace->walk == NULL && !p->held &&
            !p->keyspace->unit.in_exec && !p->data_dropped;
 }
@@ -439,12 +441,13 @@ static bool point_reached(struct persist *p) {
 static void tick(void *self, struct loop *loop) {
     struct persist *p = self;
     if (p->migrate) migrate_cron(p->migrate);
+    synced_tick(&p->synced);
     if (p->wanted == PERSIST_NOTHING && can_begin(p) && point_reached(p)) p->wanted = PERSIST_BGSAVE;
 }
 
 static bool needs_ticks(void *self) {
     const struct persist *p = self;
-    return p->snapshot || p->wanted != PERSIST_NOTHING;
+    return p->snapshot || p->wanted != PERSIST_NOTHING || p->synced.is_offered;
 }
 
 void persist_save_soon(struct persist *p) {
@@ -454,6 +457,14 @@ void persist_save_soon(struct persist *p) {
 void persist_save_after(struct persist *p, uint64_t begun) {
     bool rests = !p->stats.last_ok && io_now_us(p->io) - p->stats.last_try_us <= RETRY_US;
     if (!rests && !(p->snapshot && p->begun > begun)) persist_save_soon(p);
+}
+
+void persist_data_replaced(struct persist *p, bool saves) {
+    p->synced.snapshot = p->begun + 1;
+    p->synced.awaits_save = saves && p->conf.save.count > 0;
+    if (!p->synced.awaits_save) return;
+    persist_save_soon(p);
+    if (can_begin(p)) begin_task(p);
 }
 
 /* --- limits --- */
@@ -567,6 +578,7 @@ bool persist_start(struct persist *p, struct exec *exec) {
     p->keyspace->flushed_owner = p;
     backpressure_init(&p->backpressure, p->io);
     if (!claim_at_start(p)) return false;
+    if (p->conf.save.count) received_file_remove_stale(p->io, *p->folder, p->conf.dbfilename);
     char *path = persist_file_path(p);
     int error = file_head_read(p->io, path, &p->found);
     bool ok =
@@ -597,11 +609,12 @@ void persist_load(struct persist *p) {
 bool persist_close(void *self) {
     struct persist *p = self;
     p->wanted = PERSIST_NOTHING;
+    synced_withdraw(&p->synced, NULL);
     if (p->snapshot) snapshot_abort(p->snapshot, "the server ends");
     if (p->load && !load_cancel(&p->load)) return false;
     if (p->keyspace->walk) walk_destroy(p->keyspace);
     if (p->migrate && !migrate_close(p->migrate)) return false;
-    return p->snapshot == NULL;
+    return p->snapshot == NULL && p->synced.file.state == RECEIVED_NONE;
 }
 
 void persist_deinit(struct persist *p) {

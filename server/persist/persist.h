@@ -14,6 +14,7 @@
 #include "server/persist/files/libraries.h"
 #include "server/persist/files/origin.h"
 #include "server/persist/files/stream_point.h"
+#include "server/persist/synced.h"
 
 #define PERSIST_LOADING_ERROR "LOADING Redis is loading the dataset in memory"
 
@@ -116,6 +117,7 @@ struct persist {
     /* A full sync is being read while the old data is served (`async`: a later state of it); one is being
      * sent. */
     bool loading_shadow, loading_async, sending;
+    struct synced synced;
     struct backpressure backpressure;
     bool too_slow;         /* the snapshot under way ends because the disk does not keep up: no error */
     int64_t not_before_us; /* what was put off for that */
@@ -163,6 +165,8 @@ void persist_load_step(struct persist *p);
 void persist_save_soon(struct persist *p);
 /* The same, unless a snapshot with a higher number than `begun` is under way, or one has just failed. */
 void persist_save_after(struct persist *p, uint64_t begun);
+/* A sync has replaced all data. `saves`: no append-only file stores it, so save points have to. */
+void persist_data_replaced(struct persist *p, bool saves);
 /* Why what is under way has to be put off, or NULL (backpressure.h). */
 const char *persist_must_end(const struct persist *p);
 /* For the append-only file, which is rewritten by the same walk: how a snapshot is made here (folder and name

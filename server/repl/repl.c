@@ -192,7 +192,8 @@ static void cmd_replicaof(struct call *call) {
     }
     bool promotes = slice_is(*host, "no") && slice_is(call->argv[2], "one");
     if (promotes && uplink_has_data_only_in_files(&r->uplink)) {
-        resp_error(call->reply, r->uplink.reload ? PERSIST_LOADING_ERROR : "LOADING " UPLINK_DROPPED_ADVICE);
+        resp_error(call->reply, uplink_will_have_data(&r->uplink) ? PERSIST_LOADING_ERROR
+                                                                  : "LOADING " UPLINK_DROPPED_ADVICE);
         return;
     }
     r->parts.describe(call->session, &client);
@@ -298,15 +299,10 @@ static void replaced(void *owner) {
     verify_deinit(&r->verify);
     r->verify.result = VERIFY_NONE;
     repl_update_role(r);
-    aof_begin_anew(r->parts.aof);
-    r->owed_snapshot = r->parts.persist->begun + 1;
-    if (!r->parts.aof->conf.appendonly) persist_save_soon(r->parts.persist);
 }
 
 bool repl_sync_is_stored(const struct repl *r) {
-    const struct persist *p = r->parts.persist;
-    if (r->parts.aof->conf.appendonly) return r->parts.aof->new_base == BASE_NOT_OWED;
-    return p->conf.save.count == 0 || p->saved >= r->owed_snapshot;
+    return uplink_sync_is_stored(&r->uplink);
 }
 
 /* Finds the stream offset that is on the disk. Journal positions and stream offsets grow together, so one

@@ -71,7 +71,6 @@ struct repl {
     int64_t pinged_us;
     uint64_t durable_position, durable_offset; /* pairs of journal position and stream offset */
     uint64_t marked_position, marked_offset;
-    uint64_t owed_snapshot; /* the number of the first snapshot that has the latest full sync */
 };
 
 /* Before the options are loaded; `r` is zeroed. */

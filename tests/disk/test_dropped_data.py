@@ -4,7 +4,7 @@ import os
 import pytest
 import redis
 from lib import GROUP, ROOT, TIMEOUT_S, Deployment, succeeds, wait_until
-from lib.disk_states import SMALL_DISK, assert_values, fill_beyond_memory
+from lib.disk_states import SMALL_DISK, assert_values, container_of, fail_writes, fill_beyond_memory
 from lib.repair import wait_until_caught_up
 
 OPTIONS = (*SMALL_DISK, "--maxdisk", "40mb", "--repl-diskless-sync-delay", 0)
@@ -48,6 +48,30 @@ def test_two_copies_of_the_keys_may_exceed_maxmemory(sandbox):
     wait_until_caught_up(primary, replica)
     assert "old data is dropped" not in replica.log()
     assert replica.run("DEBUG", "DIGEST") == primary.run("DEBUG", "DIGEST")
+
+
+@pytest.mark.parametrize("event", ["a crash before the end", "a crash after the end", "a failing disk"])
+def test_a_snapshot_that_does_not_fit_waits_on_disk(sandbox, event):
+    primary = sandbox.server("--repl-diskless-sync-delay", 0)
+    replica = sandbox.server("--bind", "127.0.0.1", machine=container_of(sandbox, 40 << 20))
+    new, old = (fill_beyond_memory(server.client(), 20) for server in (primary, replica))
+    if event == "a failing disk":
+        fail_writes(replica)
+        replica.follow(primary)
+    elif event == "a crash before the end":
+        primary.run("CONFIG", "SET", "rdb-key-save-delay", 100000)
+        replica.run("REPLICAOF", primary.host, primary.port)
+        wait_until(lambda: "waits in a temporary file" in replica.log(), "the new data does not fit")
+    else:
+        replica.run("CONFIG", "SET", "key-load-delay", 1000000)
+        replica.run("REPLICAOF", primary.host, primary.port)
+        wait_until(lambda: "old data is dropped" in replica.log(), "all has arrived")
+        with pytest.raises(redis.BusyLoadingError):
+            replica.run("REPLICAOF", "NO", "ONE")
+    primary.kill()
+    replica.run("CONFIG", "SET", "key-load-delay", 0)
+    wait_until(lambda: succeeds(replica.run, "REPLICAOF", "NO", "ONE"), "it is promoted")
+    assert_values(replica.client(), old if event == "a crash before the end" else new)
 
 
 @pytest.mark.parametrize("moment", ["during the sync", "after it"])
@@ -102,10 +126,11 @@ def test_a_snapshot_with_an_expired_key_is_saved_again(sandbox):
     assert_values(replica.client(), values)
 
 
-def test_the_drop_awaits_the_rewrite_after_the_last_sync(sandbox):
+def test_the_drop_awaits_a_rewrite(sandbox):
     primary, replica = sandbox.server(*OPTIONS), sandbox.server(*OPTIONS, *FILES["aof"], "--rdb-key-save-delay", 7000)
     values = fill_beyond_memory(primary.client(), 12)
     replica.follow(primary)
+    replica.run("BGREWRITEAOF")
     crash_after_the_drop(primary, replica)
     wait_until(lambda: succeeds(replica.run, "REPLICAOF", "NO", "ONE"), "it has loaded its files")
     assert_values(replica.client(), values)
@@ -150,7 +175,7 @@ def test_a_long_save_does_not_hold_up_the_primary(sandbox, files, is_saving):
     wait_until_caught_up(primary, replica)
     assert_values(replica.client(), values)
     assert primary.info("stats")["sync_full"] == 2 and replica.log().count("old data is dropped") == 1
-    assert is_saving or replica.log().count("Background saving started") == 1
+    assert is_saving or replica.log().split("old data is dropped")[0].count("Background saving started") == 1
     replica.kill()
 
 

@@ -177,7 +177,8 @@ def test_the_last_snapshot_does_not_wait_for_a_sync(sandbox):
 @pytest.mark.parametrize("rewrite", ["ends first", "is slow", "fails"])
 @pytest.mark.parametrize("command", [("SET", "last", "write"), ("EVAL", "return redis.call('set', 'last', 'write')", 0)], ids=["set", "script"])
 def test_appendfsync_always_holds_after_a_sync(sandbox, rewrite, command):
-    sync = Sync(sandbox, "--appendonly", "yes", "--appendfsync", "always")
+    """A base of commands is written from memory, so it can be slowed."""
+    sync = Sync(sandbox, "--appendonly", "yes", "--appendfsync", "always", "--aof-use-rdb-preamble", "no")
     replica, writer = sync.replica, sync.replica.connect()
     wait_until(lambda: not sync.field("aof_rewrite_in_progress"), "the empty AOF is complete")
     replica.run("CONFIG", "SET", "rdb-key-save-delay", 100000)

@@ -191,7 +191,10 @@ static void on_recovered(void *owner) {
 }
 
 static void tell_point(void *owner, struct stream_point *out) {
-    const struct persist *p = ((struct aof *)owner)->parts.persist;
+    const struct aof *a = owner;
+    const struct persist *p = a->parts.persist;
+    /* The last group of the old files must not claim the position of a sync's data. */
+    if (a->state == AOF_STOPPING && a->new_base == BASE_OWED) return;
     if (p->tell_point) p->tell_point(p->stream, out);
 }
 
@@ -238,7 +241,7 @@ static bool owes_base(const struct aof *a) {
     return unlikely(a->new_base != BASE_NOT_OWED) && a->conf.fsync == JOURNAL_SYNC_ALWAYS;
 }
 
-bool aof_awaits_base(const struct aof *a) {
+static bool aof_awaits_base(const struct aof *a) {
     return owes_base(a) && a->new_base == BASE_OWED;
 }
 

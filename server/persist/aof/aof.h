@@ -155,8 +155,6 @@ static inline bool aof_is_loading(const struct aof *a) {
 /* Whether the configured persistence has a file: the append-only file, or else that of the save points. */
 bool aof_or_snapshot_exists(const struct aof *a);
 bool aof_has_all_writes(const struct aof *a); /* once its buffer is written */
-/* Whether `appendfsync always` has to wait for the rewrite after a full sync, which has not failed. */
-bool aof_awaits_base(const struct aof *a);
 /* Begins to replace the data with that of the files. A failure ends the server. */
 void aof_load_again(struct aof *a);
 

@@ -300,7 +300,8 @@ static void begin_snapshot(struct aof_rewrite *w) {
     conf.folder = a->place.folder;
     conf.name = w->temp;
     conf.sync_early = a->conf.incremental_fsync;
-    w->snapshot = snapshot_begin(&conf, base_done, w);
+    w->snapshot =
+        synced_begin_snapshot(&a->parts.persist->synced, &a->parts.persist->origin, &conf, base_done, w);
 }
 
 static void begin_commands(struct aof_rewrite *w) {

@@ -25,6 +25,7 @@
 #include "server/keyspace/state/registry.h"
 #include "server/keyspace/walk.h"
 #include "server/persist/snapshot/part.h"
+#include "server/persist/snapshot/received_file.h"
 #include "server/persist/snapshot/snapshot_file.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_version.h"
@@ -76,7 +77,8 @@ struct snapshot {
     bool job_out, returning; /* a job is out; its end is being looked at */
     bool over, committed, cleaned;
     struct snapshot_file file;
-    struct buf piece; /* for the target: owned, the job's while one is out */
+    struct received_file *received; /* borrowed; the source of an adopted file, or NULL */
+    struct buf piece;               /* for the target: owned, the job's while one is out */
     char error[256];
     size_t keys, keys_total;
     size_t hint_kind; /* in the registry */
@@ -508,6 +510,7 @@ static void next_job(struct snapshot *s) {
         char error[sizeof(s->error)];
         memcpy(error, s->error, sizeof(error));
         if (s->conf.known) *s->conf.known = s->file.known;
+        if (s->received) received_file_release(s->received);
         destroy(s);
         done(done_owner, error[0] ? error : NULL);
     }
@@ -616,9 +619,8 @@ static void rested(struct io_timer *timer) {
     /* Nothing but a turn of the loop was wanted. */
 }
 
-struct snapshot *snapshot_begin(const struct snapshot_conf *conf,
-                                void (*done)(void *owner, const char *error), void *owner) {
-    struct mem_account *outer = mem_account_enter(conf->account);
+static struct snapshot *create(const struct snapshot_conf *conf, void (*done)(void *owner, const char *error),
+                               void *owner) {
     struct snapshot *s = mem_zalloc(sizeof(*s));
     s->conf = *conf;
     if (conf->queue_bytes == 0 || conf->queue_bytes > QUEUE_BYTES) s->conf.queue_bytes = QUEUE_BYTES;
@@ -641,6 +643,26 @@ struct snapshot *snapshot_begin(const struct snapshot_conf *conf,
     s->file.origin = conf->origin;
     s->file.keeps_others = conf->known;
     if (conf->known) s->file.known = *conf->known;
+    return s;
+}
+
+struct snapshot *snapshot_adopt(const struct snapshot_conf *conf, struct received_file *received,
+                                void (*done)(void *owner, const char *error), void *owner) {
+    struct mem_account *outer = mem_account_enter(conf->account);
+    struct snapshot *s = create(conf, done, owner);
+    received_file_hand_over(received, &s->file);
+    s->received = received;
+    s->keys = s->keys_total;
+    s->over = true;
+    next_job(s);
+    mem_account_enter(outer);
+    return s;
+}
+
+struct snapshot *snapshot_begin(const struct snapshot_conf *conf,
+                                void (*done)(void *owner, const char *error), void *owner) {
+    struct mem_account *outer = mem_account_enter(conf->account);
+    struct snapshot *s = create(conf, done, owner);
     if (conf->part)
         begin_part(s, conf->part);
     else

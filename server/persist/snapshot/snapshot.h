@@ -18,6 +18,7 @@ struct io;
 struct logger;
 struct entry;
 struct rdb_out;
+struct received_file;
 struct snapshot;
 struct snapshot_part;
 
@@ -57,6 +58,9 @@ struct snapshot_conf {
 /* Begins; no walk may be under way. `done` is called from a later turn, with NULL or why there is no new
  * file: the last use of the snapshot. */
 struct snapshot *snapshot_begin(const struct snapshot_conf *conf,
+                                void (*done)(void *owner, const char *error), void *owner);
+/* The same without a walk, for a file that has all the data already. */
+struct snapshot *snapshot_adopt(const struct snapshot_conf *conf, struct received_file *received,
                                 void (*done)(void *owner, const char *error), void *owner);
 /* Ends it without a file; `done` comes when all is cleaned up. False: its walk had ended before. */
 bool snapshot_abort(struct snapshot *s, const char *reason);

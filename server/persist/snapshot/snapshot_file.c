@@ -91,6 +91,10 @@ static void append_bytes(struct snapshot_file *f, struct slice bytes) {
     f->synced = f->written;
 }
 
+void snapshot_file_append_bytes(struct snapshot_file *f, struct slice bytes) {
+    if (f->error[0] == 0 && is_open(f)) append_bytes(f, bytes);
+}
+
 void snapshot_file_append(struct snapshot_file *f, const struct rdb_out *out) {
     if (f->error[0] || !is_open(f)) return;
     if (out->mark_count == 0) {

@@ -32,6 +32,7 @@ void snapshot_file_init(struct snapshot_file *f, struct io *io, const char *fold
 void snapshot_file_deinit(struct snapshot_file *f);
 /* Appends; opens the file first if need be. Nothing happens after an error. */
 void snapshot_file_append(struct snapshot_file *f, const struct rdb_out *out);
+void snapshot_file_append_bytes(struct snapshot_file *f, struct slice bytes);
 /* The checksum; then file and folder are made durable, and the file is where it belongs. */
 void snapshot_file_commit(struct snapshot_file *f);
 /* Closes it and takes it away. */

@@ -9,8 +9,11 @@
 #include "common/base/num.h"
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
-#define LINE_MAX_BYTES 256
+#define LINE_MAX_BYTES         256
+#define MARK_BYTES             40
+#define SPOOL_MEMORY_BYTES_MAX ((size_t)1 << 20)
 
 void transfer_begin(struct transfer *t, const struct rdb_receiver_conf *conf,
                     void (*add_stream)(void *owner, struct slice bytes), void *owner) {
@@ -19,6 +22,9 @@ void transfer_begin(struct transfer *t, const struct rdb_receiver_conf *conf,
 
 void transfer_end(struct transfer *t) {
     if (t->receiver) rdb_receiver_destroy(&t->receiver);
+    if (t->spool) file_queue_destroy(&t->spool);
+    if (t->file) received_file_discard(t->file, NULL);
+    t->file = NULL;
     buf_deinit(&t->head);
     buf_deinit(&t->selection);
 }
@@ -71,6 +77,7 @@ static void read_frame_head(struct transfer *t) {
         t->ended = true;
     else if ((t->frame != 'S' && t->frame != 'L' && !selects) || !counted)
         fail(t, "the primary sent a frame that is none");
+    if (t->ended && t->file) received_file_end(t->file);
     buf_clear(&t->head);
 }
 
@@ -78,7 +85,11 @@ static void read_frame_head(struct transfer *t) {
 
 static void add_snapshot(struct transfer *t, const char *bytes, size_t len) {
     t->bytes += len;
-    rdb_receiver_add(t->receiver, bytes, len);
+    if (t->file && t->form == TRANSFER_FRAMED) received_file_add(t->file, (struct slice){bytes, len});
+    if (t->spool)
+        resp_raw(file_queue_input(t->spool), bytes, len);
+    else
+        rdb_receiver_add(t->receiver, bytes, len);
 }
 
 static const char *add_frame(struct transfer *t, const char *at, const char *end) {
@@ -108,19 +119,24 @@ static const char *add_counted(struct transfer *t, const char *at, const char *e
     return at + len;
 }
 
-/* The mark follows the snapshot, and only the RDB parser knows where the snapshot ends. */
+/* Returns how many of these bytes lead up to the end of the mark, or 0 if it does not end in them. */
+static size_t find_mark(struct transfer *t, const char *bytes, size_t len) {
+    size_t before = t->head.len;
+    buf_append(&t->head, bytes, len);
+    const char *mark = memmem(t->head.ptr, t->head.len, t->mark, MARK_BYTES);
+    if (mark) return (size_t)(mark - t->head.ptr) + MARK_BYTES - before;
+    size_t kept = MIN(t->head.len, MARK_BYTES - 1);
+    memmove(t->head.ptr, t->head.ptr + t->head.len - kept, kept);
+    t->head.len = kept;
+    return 0;
+}
+
+/* The receiver gets the mark too, and leaves it unread. */
 static const char *add_marked(struct transfer *t, const char *at, const char *end) {
-    size_t len = (size_t)(end - at);
-    if (!t->read) {
-        add_snapshot(t, at, len);
-        return end;
-    }
-    if (len > 40 - t->head.len) len = 40 - t->head.len;
-    buf_append(&t->head, at, len);
-    if (t->head.len < 40) return end;
-    if (memcmp(t->head.ptr, t->mark, 40) != 0)
-        fail(t, "the mark behind the snapshot is another one than before it");
-    t->ended = true;
+    size_t len = find_mark(t, at, (size_t)(end - at));
+    t->ended = len > 0;
+    if (!t->ended) len = (size_t)(end - at);
+    add_snapshot(t, at, len);
     return at + len;
 }
 
@@ -143,18 +159,42 @@ void transfer_add(struct transfer *t, const char *bytes, size_t len) {
 }
 
 bool transfer_is_full(const struct transfer *t) {
+    if (t->file && received_file_is_full(t->file)) return true;
+    if (t->spool) return !t->ended && file_queue_memory_bytes(t->spool) > SPOOL_MEMORY_BYTES_MAX;
     return rdb_receiver_is_full(t->receiver);
+}
+
+/* --- the spool --- */
+
+static void take_spooled(void *receiver, struct slice bytes) {
+    rdb_receiver_add(receiver, bytes.ptr, bytes.len);
+}
+
+void transfer_begin_spool(struct transfer *t, struct file_queue_conf conf, const char *folder) {
+    conf.take = take_spooled;
+    conf.owner = t->receiver;
+    if (t->spool == NULL) t->spool = file_queue_create(&conf, folder);
+}
+
+bool transfer_spool_has_work(const struct transfer *t) {
+    return t->spool && file_queue_has_work(t->spool, !rdb_receiver_is_full(t->receiver));
+}
+
+void transfer_spool_turn(struct transfer *t) {
+    if (t->spool && !file_queue_turn(t->spool, !rdb_receiver_is_full(t->receiver)))
+        fail(t, "the temporary file with the snapshot cannot be read");
 }
 
 /* --- reading --- */
 
-static void snapshot_read(struct transfer *t) {
-    t->read = true;
-    if (t->form != TRANSFER_MARKED) return;
-    struct buf rest = {0};
-    buf_append_slice(&rest, rdb_receiver_rest(t->receiver));
-    transfer_add(t, rest.ptr, rest.len);
-    buf_deinit(&rest);
+static bool receiver_has_all(const struct transfer *t) {
+    return t->ended && (t->spool == NULL || file_queue_bytes(t->spool) == 0);
+}
+
+static void check_mark(struct transfer *t) {
+    struct slice rest = rdb_receiver_rest(t->receiver);
+    if (rest.len < MARK_BYTES ? receiver_has_all(t) : memcmp(rest.ptr, t->mark, MARK_BYTES) != 0)
+        fail(t, "the mark behind the snapshot is another one than before it");
 }
 
 enum transfer_state transfer_step(struct transfer *t, int64_t now_us) {
@@ -162,12 +202,13 @@ enum transfer_state transfer_step(struct transfer *t, int64_t now_us) {
         switch (rdb_receiver_step(t->receiver, now_us)) {
         case RDB_RECEIVER_MORE: return TRANSFER_MORE;
         case RDB_RECEIVER_STARVED:
-            if (t->ended) fail(t, "the snapshot is not whole");
+            if (receiver_has_all(t)) fail(t, "the snapshot is not whole");
             break;
         case RDB_RECEIVER_FAILED: fail(t, rdb_receiver_error(t->receiver)); break;
-        case RDB_RECEIVER_DONE: snapshot_read(t); break;
+        case RDB_RECEIVER_DONE: t->read = true; break;
         }
     }
+    if (t->read && t->form == TRANSFER_MARKED) check_mark(t);
     if (t->error[0]) return TRANSFER_FAILED;
-    return t->read && t->ended ? TRANSFER_COMPLETE : TRANSFER_STARVED;
+    return t->read && receiver_has_all(t) ? TRANSFER_COMPLETE : TRANSFER_STARVED;
 }

@@ -33,7 +33,7 @@ void uplink_set_state(struct uplink *u, enum uplink_state state) {
     u->state = state;
     u->began_us = u->heard_us = io_now_us(u->parts.io);
     if (state != UPLINK_UP) return;
-    u->sync_overflowed = u->catch_up_failed = u->lacks_snapshot = u->is_postponed = false;
+    u->sync_overflowed = u->catch_up_failed = u->lacks_snapshot = false;
     if (u->stats.was_up) u->stats.down_us += u->began_us - u->down_since_us;
     u->stats.was_up = true;
 }
@@ -59,11 +59,11 @@ void uplink_disconnect(struct uplink *u) {
 
 void uplink_go_down(struct uplink *u) {
     int64_t now_us = io_now_us(u->parts.io), lasted_us = now_us - u->began_us;
-    bool was_up = u->state == UPLINK_UP;
+    bool was_up = u->state == UPLINK_UP, is_suspended = u->after_load == AFTER_LOAD_SUSPEND;
     if (u->far.primary && !was_up) uplink_relay_failed(u);
-    if (u->state != UPLINK_LOADING) u->save_seconds = 0; /* a later attempt tries to save again */
     uplink_disconnect(u);
     uplink_set_state(u, UPLINK_DOWN);
+    if (is_suspended) return;
     int64_t pause_us = was_up && lasted_us > SECOND_US ? 0 : u->retry_delay_us;
     u->retry_delay_us = 2 * u->retry_delay_us < SECOND_US ? 2 * u->retry_delay_us : SECOND_US;
     io_timer_set(u->parts.io, &u->retry, now_us + pause_us);
@@ -77,8 +77,10 @@ int64_t uplink_first_retry_delay_us(const struct uplink *u) {
 void uplink_drop(struct uplink *u, const char *why) {
     if (u->state == UPLINK_NONE || u->state == UPLINK_DOWN || u->state == UPLINK_REFUSED) return;
     if (why) log_warning(u->parts.log, "%s", why);
-    u->drop_pending = uplink_is_merging(u);
-    if (u->drop_pending) return;
+    if (uplink_is_merging(u) || uplink_loads_from_spool(u)) {
+        if (u->after_load == AFTER_LOAD_UP) u->after_load = AFTER_LOAD_RECONNECT;
+        return;
+    }
     if (u->state == UPLINK_UP) log_notice(u->parts.log, "Connection with master lost.");
     uplink_go_down(u);
 }
@@ -114,13 +116,17 @@ static void forget_rejection(struct uplink *u) {
     u->rejected_delay_us = u->paused_until_us = 0;
 }
 
+static bool sync_could_finish(const struct uplink *u) {
+    return !u->discarded.failing && !old_data_can_return(u->old_data) && u->old_data != OLD_DATA_POSTPONED;
+}
+
 static void on_retry(struct io_timer *timer) {
     struct uplink *u = LIST_OWNER(timer, struct uplink, retry);
     if (u->state == UPLINK_HANDSHAKE && u->far.primary) uplink_ask_relay(u->connection);
     if (u->state != UPLINK_DOWN || u->host == NULL) return;
     if (io_now_us(u->parts.io) < u->paused_until_us)
         io_timer_set(u->parts.io, timer, u->paused_until_us);
-    else if (u->discarded.failing || u->reload || u->retries_after_save) /* a sync could not finish */
+    else if (!sync_could_finish(u))
         io_timer_set(u->parts.io, timer, io_now_us(u->parts.io) + SECOND_US);
     else
         uplink_connect(u, u->host, u->port);
@@ -143,13 +149,24 @@ void uplink_deinit(struct uplink *u) {
     u->host = NULL;
 }
 
+/* A load that has replaced the old data is finished first. It acknowledges and applies nothing. */
+static void end_link(struct uplink *u, enum after_load next) {
+    if (uplink_loads_from_spool(u)) {
+        u->after_load = next;
+        return;
+    }
+    uplink_disconnect(u);
+    uplink_set_state(u, UPLINK_DOWN);
+    if (next == AFTER_LOAD_RECONNECT) io_timer_set(u->parts.io, &u->retry, io_now_us(u->parts.io));
+}
+
 void uplink_follow(struct uplink *u, const char *host, int port, bool by_operator) {
     char *copy = mem_strdup(host);
     bool same = u->host && strcasecmp(u->host, host) == 0 && u->port == port;
     /* The guard repeats its order with each record, which is no reason for another full sync. */
     if (!same || !repl_is_managed(u->parts.membership)) u->rejected_delay_us = u->paused_until_us = 0;
-    uplink_disconnect(u);
-    if (!same) u->is_postponed = u->retries_after_save = false;
+    end_link(u, AFTER_LOAD_RECONNECT);
+    if (!same && u->old_data == OLD_DATA_POSTPONED) u->old_data = OLD_DATA_SERVED;
     if (!same) u->far.relay_after_us = u->far.relay_pause_us = 0;
     mem_free(u->host);
     u->host = copy;
@@ -157,8 +174,6 @@ void uplink_follow(struct uplink *u, const char *host, int port, bool by_operato
     u->by_operator = by_operator;
     u->failover_rejected = false;
     u->retry_delay_us = uplink_first_retry_delay_us(u);
-    uplink_set_state(u, UPLINK_DOWN);
-    io_timer_set(u->parts.io, &u->retry, io_now_us(u->parts.io));
 }
 
 void uplink_leave(struct uplink *u) {
@@ -180,10 +195,9 @@ void uplink_leave(struct uplink *u) {
 }
 
 void uplink_suspend(struct uplink *u) {
-    uplink_disconnect(u);
+    end_link(u, AFTER_LOAD_SUSPEND);
     if (u->host == NULL) u->host = mem_strdup("");
     u->failover_requested = false;
-    uplink_set_state(u, UPLINK_DOWN);
 }
 
 void uplink_retry_now(struct uplink *u) {
@@ -296,11 +310,16 @@ static void apply_stream(struct uplink *u, int64_t budget_us) {
     }
 }
 
+/* The data stands still until the file of the full sync is taken. */
+static bool may_apply(const struct uplink *u) {
+    return likely(!u->parts.persist->synced.is_offered);
+}
+
 void uplink_turn(struct uplink *u, int64_t budget_us) {
-    if (u->state == UPLINK_UP)
-        apply_stream(u, budget_us);
-    else
+    if (u->state != UPLINK_UP)
         uplink_load_turn(u, io_now_us(u->parts.io) + (budget_us ? budget_us : 1000));
+    else if (may_apply(u))
+        apply_stream(u, budget_us);
     if (unlikely(u->queue != NULL)) uplink_queue_turn(u);
     if (unlikely(u->far.is_far)) uplink_decode(u);
 }
@@ -308,7 +327,7 @@ void uplink_turn(struct uplink *u, int64_t budget_us) {
 bool uplink_has_work(const struct uplink *u) {
     if (unlikely(u->far.is_far) && uplink_can_decode(u)) return true;
     if (unlikely(u->queue != NULL) && uplink_queue_has_work(u)) return true;
-    return u->state == UPLINK_UP ? apply_has_work(u->parts.apply) : uplink_load_has_work(u);
+    return u->state == UPLINK_UP ? apply_has_work(u->parts.apply) && may_apply(u) : uplink_load_has_work(u);
 }
 
 /* A far primary and the relay each have a timeout for this server. */
@@ -321,13 +340,14 @@ static void keep_far_link_alive(struct uplink *u) {
     }
 }
 
-/* The sender expects acknowledgements once the snapshot has arrived, but a catch-up's check or a save can
- * take minutes. */
+/* The sender expects acknowledgements once the snapshot has arrived, but a catch-up's check, a save or a load
+ * from the spool can take minutes. Redis takes an empty line as a sign of life. */
 static void announce_syncing(struct uplink *u) {
-    if (u->state != UPLINK_LOADING || u->transfer.form != TRANSFER_FRAMED || !u->transfer.ended ||
-        u->drop_pending)
-        return;
-    uplink_queue_command(u->connection, 3, "REPLCONF", "ACK", "syncing");
+    if (u->state != UPLINK_LOADING || !u->transfer.ended || u->after_load != AFTER_LOAD_UP) return;
+    if (u->transfer.form == TRANSFER_FRAMED)
+        uplink_queue_command(u->connection, 3, "REPLCONF", "ACK", "syncing");
+    else if (u->transfer.spool)
+        buf_append_char(&u->connection->out, '\n');
     uplink_flush(u->connection);
 }
 
@@ -335,6 +355,7 @@ void uplink_cron(struct uplink *u) {
     discarded_cron(&u->discarded);
     if (u->queue) uplink_queue_cron(u);
     uplink_old_data_cron(u);
+    uplink_store_cron(u);
     if (uplink_load_waits_locally(u)) u->heard_us = io_now_us(u->parts.io);
     int64_t quiet_us = io_now_us(u->parts.io) - u->heard_us;
     int64_t timeout_us = (int64_t)u->parts.conf->timeout_s * SECOND_US;

@@ -13,6 +13,7 @@
 #include "server/repl/replica/apply.h"
 #include "server/repl/replica/discarded.h"
 #include "server/repl/replica/merge.h"
+#include "server/repl/replica/old_data.h"
 #include "server/repl/replica/transfer.h"
 
 struct connection;
@@ -44,7 +45,7 @@ struct uplink_parts {
     struct tls_options *tls;
     int (*port)(void *owner); /* the port at which clients reach this server */
     void *port_owner;
-    /* Called when a full sync has replaced all data, so that the append-only file is rewritten. */
+    /* Called when a full sync has replaced all data. */
     void (*replaced)(void *owner);
     /* Gets the stream offset that is on this server's disk. Returns false if there is no append-only file. */
     bool (*durable)(void *owner, uint64_t *offset);
@@ -76,6 +77,18 @@ struct uplink_far {
     uint64_t complete_until_ms; /* the data has all that the primary wrote before, by its clock; 0: unknown */
     uint64_t acked;             /* the offset of this link's latest ACK */
 };
+
+/* One attempt at a full sync or catch-up. It is zeroed when LOADING begins. */
+struct sync_attempt {
+    enum transfer_state progress; /* TRANSFER_MORE also when new bytes have come */
+    enum shortage shortage;
+    uint64_t memory_max; /* what this process may use during the sync; 0: not looked up yet */
+    int save_seconds;    /* for which it has waited for a save of the old data */
+    bool is_repeat;      /* the previous attempt was postponed for that save */
+};
+
+/* What becomes of the link once the keys are loaded or merged. */
+enum after_load { AFTER_LOAD_UP, AFTER_LOAD_RECONNECT, AFTER_LOAD_SUSPEND };
 
 struct uplink {
     bool login_rejected;       /* the primary answered the last handshake with NOAUTH or WRONGPASS */
@@ -113,21 +126,11 @@ struct uplink {
     struct merge *merge;     /* owned; the catch-up in progress, or NULL */
     bool difference_follows; /* the primary has announced that its snapshot is that of the catch-up */
     bool catch_up_failed;    /* the next attempt asks for a full sync */
-    bool drop_pending;       /* the link goes down as soon as the keys are loaded or merged */
-    bool awaits_save;        /* the transfer cannot go on until the old data is saved */
-    bool load_has_work;      /* the transfer has more to do at once */
-    bool async;              /* the full sync brings a later state of the same stream */
-    bool memory_checked;     /* it was checked whether the new data fits beside the old */
     bool sync_overflowed;    /* the last full sync could not buffer the new writes */
-    bool resync_wanted;  /* VERIFY RESYNC: the link asks for no partial resync until the data was replaced */
-    uint64_t memory_max; /* what this process may use during the sync; 0: not looked up yet */
-    bool exceeds_maxmemory;  /* this attempt keeps the old data although the disk is full */
-    bool has_tried_saving;   /* this attempt has tried to save the old data */
-    bool is_postponed;       /* an attempt of this sync has ended because that save took long */
-    bool retries_after_save; /* and that save still runs */
-    int save_seconds;        /* for which this attempt has waited for the save */
-    /* The load of dropped data from the files. The next attempt to sync waits for that load. */
-    enum { RELOAD_NONE, RELOAD_POSSIBLE, RELOAD_RUNNING } reload;
+    bool resync_wanted; /* VERIFY RESYNC: the link asks for no partial resync until the data was replaced */
+    struct sync_attempt attempt;
+    enum after_load after_load;
+    enum old_data old_data; /* invariant: it is dropped exactly while persist->data_dropped */
     size_t dropped_keys;
     struct uplink_stats stats;
     /* What the primary sent that this server cannot apply; empty: nothing. Until a full sync has succeeded,
@@ -179,16 +182,28 @@ uint64_t uplink_sync_waiting_bytes(const struct uplink *u);
 static inline bool uplink_is_in_sync(const struct uplink *u) {
     return u->state == UPLINK_UP && u->parts.stream->applied >= u->sync_end;
 }
-/* For users, a full sync includes those writes, and with `appendfsync always` the rewrite of the AOF. */
+/* Whether a restart would find the latest sync; and whether the first attempt to store it still runs. */
+bool uplink_sync_is_stored(const struct uplink *u);
+bool uplink_is_storing(const struct uplink *u);
+/* For users, a full sync includes those writes, and lasts until it is stored. */
 static inline enum uplink_state uplink_shown_state(const struct uplink *u) {
     if (u->state != UPLINK_UP) return u->state;
-    return uplink_is_in_sync(u) && !aof_awaits_base(u->parts.aof) ? UPLINK_UP : UPLINK_LOADING;
+    return uplink_is_in_sync(u) && !uplink_is_storing(u) ? UPLINK_UP : UPLINK_LOADING;
+}
+/* Whether a complete snapshot is loaded in place of the dropped data. That load outlasts the link. */
+static inline bool uplink_loads_from_spool(const struct uplink *u) {
+    const struct transfer *t = &u->transfer;
+    return old_data_is_dropped(u->old_data) && t->spool && t->ended && t->error[0] == 0;
+}
+/* Whether dropped data returns, or is replaced, even without the primary. */
+static inline bool uplink_will_have_data(const struct uplink *u) {
+    return old_data_can_return(u->old_data) || uplink_loads_from_spool(u);
 }
 /* After a full sync has dropped the old data, a promotion would overwrite the files with nothing. */
 static inline bool uplink_has_data_only_in_files(const struct uplink *u) {
     const struct aof *a = u->parts.aof;
-    return u->parts.persist->data_dropped &&
-           (u->reload || aof_or_snapshot_exists(a) || (a->conf.appendonly && a->manifest.base.name));
+    return u->parts.persist->data_dropped && (uplink_will_have_data(u) || aof_or_snapshot_exists(a) ||
+                                              (a->conf.appendonly && a->manifest.base.name));
 }
 #define UPLINK_DROPPED_ADVICE                                                                                \
     "This replica has dropped its data for a full sync, and its files are older. If its primary does not "   \

@@ -188,7 +188,7 @@ static void on_eof(struct io_stream *stream, int error) {
     if (u->state == UPLINK_LOADING && !error) {
         snprintf(why, sizeof(why), "I/O error trying to sync with MASTER: connection lost");
         if (u->transfer.ended) { /* the transfer is complete, and is worth loading */
-            u->drop_pending = true;
+            if (u->after_load == AFTER_LOAD_UP) u->after_load = AFTER_LOAD_RECONNECT;
             return;
         }
     } else {

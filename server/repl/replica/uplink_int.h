@@ -142,13 +142,22 @@ void uplink_load_stop(struct uplink *u);
 /* --- uplink_old_data.c --- */
 
 bool uplink_difference_fits(struct uplink *u); /* that of a catch-up, beside the old data */
-/* Drops the old data if the new does not fit beside it, or sets `awaits_save` first. */
-void uplink_make_room(struct uplink *u);
-bool uplink_is_saving_old_data(const struct uplink *u);
+/* Notes in the attempt whether the new data fits beside the old. */
+void uplink_check_room(struct uplink *u);
+bool uplink_old_data_has_work(const struct uplink *u);
+void uplink_old_data_turn(struct uplink *u); /* the link may go down */
 void uplink_old_data_cron(struct uplink *u);
-bool uplink_reload_has_work(const struct uplink *u);
-void uplink_reload_turn(struct uplink *u); /* only if it has work */
 /* The data in memory is served from now on, and replaces that of the files. */
 void uplink_adopt_data(struct uplink *u);
+
+/* --- uplink_store.c --- */
+
+/* Returns the file for the snapshot that follows, or NULL. */
+struct received_file *uplink_begin_file(struct uplink *u);
+/* Call when the transfer's data has replaced the old. */
+void uplink_offer_file(struct uplink *u);
+/* Begins the save or rewrite that replaces the data of the files. */
+void uplink_store_data(struct uplink *u);
+void uplink_store_cron(struct uplink *u);
 
 #endif

@@ -4,8 +4,8 @@
  *      catch-up:  +COMPARE ─► send_leaves ─► begin ─► load ─► merge_snapshot ─► finish_full_sync
  *
  * The new data is loaded beside the data that clients are served from (transfer.c), unless both do not fit
- * into memory and onto the disk (uplink_old_data.c). Writes that the primary lacks are saved first
- * (discarded.c).
+ * into memory and onto the disk (old_data.h). Writes that the primary lacks are saved first (discarded.c).
+ * uplink_store.c brings the new data into the files.
  *
  * In a catch-up (catch_up.c), the data is hashed during PSYNC, and LOADING ends with a merge (merge.c). If
  * that fails for any reason, the next attempt is a full sync. */
@@ -44,10 +44,7 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
                                      .checksum = parts->persist->conf.rdb_checksum,
                                      .key_delay_us = &parts->persist->conf.key_load_delay_us};
     uplink_set_state(u, UPLINK_LOADING);
-    u->load_has_work = u->memory_checked = u->awaits_save = u->exceeds_maxmemory = false;
-    u->has_tried_saving = u->is_postponed && u->save_seconds; /* the attempt just before was postponed */
-    u->save_seconds = 0;
-    u->memory_max = 0;
+    u->attempt = (struct sync_attempt){.is_repeat = u->old_data == OLD_DATA_AWAITS_RETRY};
     u->lacks_snapshot = true;
     if (may_discard_writes(u, id, offset))
         discarded_request(&u->discarded);
@@ -58,9 +55,10 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
     backlog_begin(&u->sync_buffer, offset);
     if (u->merge && !u->difference_follows) merge_destroy(&u->merge);
     if (u->merge) u->transfer.selection_max = merge_selection_bytes(u->merge);
-    u->async = parts->conf->load_mode == REPL_LOAD_SWAPDB && slice_is(id, parts->stream->id);
+    u->transfer.file = uplink_begin_file(u);
     parts->persist->loading_shadow = true;
-    parts->persist->loading_async = u->async;
+    parts->persist->loading_async =
+        parts->conf->load_mode == REPL_LOAD_SWAPDB && slice_is(id, parts->stream->id);
     log_notice(parts->log, "MASTER <-> REPLICA sync: receiving streamed RDB from master to parser");
 }
 
@@ -95,7 +93,7 @@ void uplink_load_receive(struct uplink *u, const char *bytes, size_t len) {
     uint64_t before = u->transfer.bytes;
     transfer_add(&u->transfer, bytes, len);
     if (exceeds_sync_buffer(u)) return;
-    u->load_has_work = true;
+    if (u->attempt.progress == TRANSFER_STARVED) u->attempt.progress = TRANSFER_MORE;
     if (before == 0 && u->transfer.bytes) log_notice(u->parts.log, "Loading DB in memory");
     if (uplink_is_full(u)) io_stream_recv_pause(&u->connection->stream);
 }
@@ -106,7 +104,6 @@ static void end_loading(struct uplink *u) {
     if (u->state != UPLINK_LOADING) return;
     transfer_end(&u->transfer);
     backlog_clear(&u->sync_buffer);
-    u->async = false;
     u->parts.persist->loading_shadow = false;
 }
 
@@ -161,9 +158,11 @@ static void finish_full_sync(struct uplink *u) {
     parts->stream->may_differ = point.may_differ;
     replicas_disconnect(parts->replicas);
     parts->keyspace->dirty++;
+    uplink_offer_file(u);
     end_loading(u);
     uplink_set_state(u, UPLINK_UP);
-    u->by_operator = false;
+    if (strcmp(u->host, uplink_to_primary(u)->host) == 0 && u->port == uplink_to_primary(u)->port)
+        u->by_operator = false; /* otherwise it is meant for a primary that was named during the load */
     u->goal = u->offset;
     u->sync_end = uplink_received_offset(u);
     u->queue_failed = false;
@@ -172,7 +171,7 @@ static void finish_full_sync(struct uplink *u) {
     u->retry_delay_us = uplink_first_retry_delay_us(u);
     apply_begin(parts->apply);
     uplink_adopt_data(u);
-    if (u->drop_pending) return;
+    if (u->after_load != AFTER_LOAD_UP) return;
     io_stream_recv_resume(&u->connection->stream);
     uplink_send_ack(u);
 }
@@ -180,7 +179,7 @@ static void finish_full_sync(struct uplink *u) {
 /* The connection may have ended while the data was loaded. */
 static void finish_sync(struct uplink *u) {
     finish_full_sync(u);
-    if (u->drop_pending) uplink_drop(u, NULL);
+    if (u->after_load != AFTER_LOAD_UP) uplink_drop(u, NULL);
 }
 
 /* --- a catch-up --- */
@@ -247,14 +246,14 @@ static bool has_received_all(const struct uplink *u) {
 static void end_catch_up(struct uplink *u) {
     if (uplink_is_merging(u)) {
         merge_finish(u->merge);
-        u->drop_pending = true;
+        u->after_load = AFTER_LOAD_RECONNECT;
         finish_full_sync(u);
     } else if (u->merge) {
         merge_destroy(&u->merge);
         /* Between sites, a broken connection is no sign that a full sync would do better. */
         u->catch_up_failed |= !u->far.is_far || (u->state == UPLINK_LOADING && u->transfer.error[0]);
     }
-    u->drop_pending = false;
+    u->after_load = AFTER_LOAD_UP;
 }
 
 /* --- loading --- */
@@ -266,46 +265,44 @@ static void reject_snapshot(struct uplink *u) {
     uplink_reject(u);
 }
 
-static bool load(struct uplink *u, int64_t until_us) {
-    enum transfer_state state;
-    if (u->discarded.failing) {
-        uplink_drop(u, "The full sync is given up, because the data that it would replace cannot be saved.");
-        return false;
+static void fail_load(struct uplink *u) {
+    if (rdb_receiver_cause(u->transfer.receiver) != RDB_DAMAGED) {
+        reject_snapshot(u);
+        return;
     }
-    if (u->awaits_save && uplink_is_saving_old_data(u)) return false;
-    u->awaits_save = false;
+    log_warning(u->parts.log, "Internal error in RDB reading: %s", u->transfer.error);
+    uplink_drop(u, "Failed trying to load the MASTER synchronization DB, check server logs.");
+}
+
+static bool awaits_files(const struct uplink *u) {
+    return u->discarded.wanted || (u->transfer.file && u->transfer.file->state == RECEIVED_ENDING);
+}
+
+static void complete_load(struct uplink *u) {
+    if (primary_lost_data(u))
+        reject_empty_primary(u);
+    else if (awaits_files(u))
+        return;
+    else if (u->merge)
+        merge_receive(u->merge, rdb_receiver_take(u->transfer.receiver), buf_slice(&u->transfer.selection));
+    else
+        finish_sync(u);
+}
+
+static void load(struct uplink *u, int64_t until_us) {
+    enum transfer_state state;
     do {
         state = transfer_step(&u->transfer, io_now_refresh(u->parts.io));
     } while (state == TRANSFER_MORE && io_now_us(u->parts.io) < until_us);
-    if (u->merge == NULL && state != TRANSFER_FAILED) uplink_make_room(u);
-    if (u->merge && rdb_receiver_keys(u->transfer.receiver) && !uplink_difference_fits(u)) {
+    u->attempt.progress = state;
+    if (state == TRANSFER_FAILED)
+        fail_load(u);
+    else if (u->merge && rdb_receiver_keys(u->transfer.receiver) && !uplink_difference_fits(u))
         give_up_catch_up(u, "the changed keys may not fit into memory beside the old ones");
-        return false;
-    }
-    if (state == TRANSFER_FAILED && rdb_receiver_cause(u->transfer.receiver) != RDB_DAMAGED) {
-        reject_snapshot(u);
-        return false;
-    }
-    if (state == TRANSFER_FAILED) {
-        log_warning(u->parts.log, "Internal error in RDB reading: %s", u->transfer.error);
-        uplink_drop(u, "Failed trying to load the MASTER synchronization DB, check server logs.");
-        return false;
-    }
-    if (state == TRANSFER_COMPLETE) {
-        if (primary_lost_data(u))
-            reject_empty_primary(u);
-        else if (u->discarded.wanted)
-            u->awaits_save = true;
-        else if (u->merge)
-            merge_receive(u->merge, rdb_receiver_take(u->transfer.receiver),
-                          buf_slice(&u->transfer.selection));
-        else
-            finish_sync(u);
-        return false;
-    }
-    if (io_stream_recv_paused(&u->connection->stream) && !uplink_is_full(u))
-        io_stream_recv_resume(&u->connection->stream);
-    return state == TRANSFER_MORE;
+    else if (state == TRANSFER_COMPLETE)
+        complete_load(u);
+    else if (u->merge == NULL)
+        uplink_check_room(u);
 }
 
 /* --- turns --- */
@@ -317,39 +314,58 @@ static bool awaits_room(const struct uplink *u) {
            (u->parts.persist->data_dropped && ks->disk && reaper_pending(ks->reaper));
 }
 
-/* The next save may begin a tick later, so each turn checks it. */
-static bool postponement_is_over(const struct uplink *u) {
-    return u->retries_after_save && !uplink_is_saving_old_data(u);
+static bool can_load(const struct uplink *u) {
+    if (u->transfer.error[0]) return true;
+    if (old_data_pauses_load(u->old_data) || awaits_room(u)) return false;
+    return u->attempt.progress == TRANSFER_COMPLETE ? !awaits_files(u) : u->attempt.progress == TRANSFER_MORE;
+}
+
+static bool can_resume_reading(const struct uplink *u) {
+    return u->state == UPLINK_LOADING && io_stream_recv_paused(&u->connection->stream) && !uplink_is_full(u);
+}
+
+static void transfer_turn(struct uplink *u, int64_t until_us) {
+    if (transfer_spool_has_work(&u->transfer)) {
+        transfer_spool_turn(&u->transfer);
+        u->attempt.progress = TRANSFER_MORE;
+    }
+    if (u->discarded.failing)
+        uplink_drop(u, "The full sync is given up, because the data that it would replace cannot be saved.");
+    else if (can_load(u))
+        load(u, until_us);
+    if (can_resume_reading(u)) io_stream_recv_resume(&u->connection->stream);
 }
 
 void uplink_load_turn(struct uplink *u, int64_t until_us) {
-    if (postponement_is_over(u)) u->retries_after_save = false;
     if (u->queue && exceeds_sync_buffer(u)) return;
-    if (uplink_reload_has_work(u))
-        uplink_reload_turn(u);
-    else if (can_send_leaves(u))
+    uplink_old_data_turn(u);
+    if (can_send_leaves(u))
         send_leaves(u);
     else if (has_received_all(u))
         merge_snapshot(u, until_us);
-    else if (u->state == UPLINK_LOADING && !awaits_room(u))
-        u->load_has_work = load(u, until_us);
+    else if (u->state == UPLINK_LOADING)
+        transfer_turn(u, until_us);
 }
 
 bool uplink_load_has_work(const struct uplink *u) {
-    if (u->state != UPLINK_LOADING)
-        return can_send_leaves(u) || uplink_reload_has_work(u) || postponement_is_over(u);
+    if (u->state == UPLINK_NONE) return false;
+    if (uplink_old_data_has_work(u)) return true;
+    if (u->state != UPLINK_LOADING) return can_send_leaves(u);
     if (has_received_all(u)) return merge_can_step(u->merge);
-    if (awaits_room(u)) return false;
-    return u->discarded.failing || (u->awaits_save ? !uplink_is_saving_old_data(u) : u->load_has_work);
+    return u->discarded.failing || transfer_spool_has_work(&u->transfer) || can_load(u) ||
+           can_resume_reading(u);
 }
 
 bool uplink_load_waits_locally(const struct uplink *u) {
-    return u->state == UPLINK_LOADING && (u->awaits_save || has_received_all(u));
+    if (u->state != UPLINK_LOADING) return false;
+    return u->attempt.progress == TRANSFER_COMPLETE || (u->transfer.spool && u->transfer.ended) ||
+           u->old_data == OLD_DATA_AWAITS_SAVE || u->old_data == OLD_DATA_SAVING;
 }
 
 void uplink_load_stop(struct uplink *u) {
     end_catch_up(u);
-    if (u->state == UPLINK_LOADING && u->reload == RELOAD_NONE && uplink_has_data_only_in_files(u))
-        log_warning(u->parts.log, "%s", UPLINK_DROPPED_ADVICE);
     end_loading(u);
+    u->old_data = old_data_interrupt(u->old_data);
+    if (u->state == UPLINK_LOADING && u->old_data == OLD_DATA_GONE && uplink_has_data_only_in_files(u))
+        log_warning(u->parts.log, "%s", UPLINK_DROPPED_ADVICE);
 }

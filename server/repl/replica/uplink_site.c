@@ -61,7 +61,7 @@ void uplink_leave_relay(struct uplink *u, const char *reason) {
 
 static bool waits_for_relay(const struct uplink *u) {
     if (u->state < UPLINK_LOADING) return true;
-    if (io_stream_recv_paused(&u->connection->stream) || u->drop_pending) return false;
+    if (io_stream_recv_paused(&u->connection->stream) || u->after_load != AFTER_LOAD_UP) return false;
     if (u->state == UPLINK_UP) return uplink_received_offset(u) < u->far.known_offset;
     return u->transfer.form == TRANSFER_FRAMED && !u->transfer.ended &&
            uplink_received_offset(u) < u->far.known_offset;

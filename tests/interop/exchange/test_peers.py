@@ -2,8 +2,10 @@
 import shutil
 import subprocess
 
+import pytest
 from interop.exchange.samples import DATA, FAR_MS, FIRST, LATER, STREAM_STATE, contents, run_all
 from lib import TIMEOUT_S, wait_until
+from lib.disk_states import assert_values, container_of, fill_beyond_memory
 
 
 def fill(server):
@@ -33,6 +35,22 @@ def test_torc_follows_a_peer(sandbox, peer):
     run_all(connection, LATER + (STREAM_STATE if peer.name == "redis8" else []))
     connection.run("RESTORE", "restored", 100000000, connection.run("DUMP", "ttls:large"))
     wait_until_same(primary, replica)
+    assert primary.info("stats")["sync_full"] == 1
+
+
+@pytest.mark.parametrize("files, diskless", [(("--save", "3600 1"), "yes"), (("--appendonly", "yes"), "no")], ids=["snapshot", "aof"])
+def test_a_sync_from_a_peer_survives_a_crash(sandbox, peer, files, diskless):
+    """The replica has no room for both copies, so it must find the snapshot's end without loading it."""
+    primary = sandbox.server("--repl-diskless-sync", diskless, "--repl-diskless-sync-delay", 0, program=peer.server)
+    replica = sandbox.server(*files, "--bind", "127.0.0.1", machine=container_of(sandbox, 40 << 20))
+    values, _ = (fill_beyond_memory(server.client(), 20) for server in (primary, replica))
+    replica.follow(primary)
+    assert "waits in a temporary file" in replica.log()
+    replica.kill()
+    replica.options += ["--replicaof", primary.host, str(primary.port)]
+    replica.start()
+    wait_until(lambda: replica.follows(primary), "it continues")
+    assert_values(replica.client(), values)
     assert primary.info("stats")["sync_full"] == 1
 
 
