@@ -46,6 +46,7 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
     uplink_set_state(u, UPLINK_LOADING);
     u->attempt = (struct sync_attempt){.is_repeat = u->old_data == OLD_DATA_AWAITS_RETRY};
     u->lacks_snapshot = true;
+    lineage_add(&parts->stream->lineage, parts->stream->id, uplink_to_primary(u)->shared_end, u->id);
     if (may_discard_writes(u, id, offset))
         discarded_request(&u->discarded);
     else
