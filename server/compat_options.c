@@ -22,7 +22,7 @@
 #define ONE_SEND      "the writes of one event loop iteration are always sent together"
 #define GOES_ON       "a replica keeps replicating, and WAITAOF counts only copies that are on disk"
 #define ALWAYS_CLOSED "a replica that sends commands is always disconnected"
-#define NO_SYNC_FILES "a full sync leaves no file"
+#define NO_SYNC_FILES "without persistence, a full sync leaves no file"
 #define NO_GOSSIP     "servers do not gossip: the slot map comes from outside (cluster-map, CLUSTER SETMAP)"
 #define MAP_FILE      "the slot map is kept where cluster-map says"
 #define MAP_NAMES     "clients are told the addresses of the slot map"
