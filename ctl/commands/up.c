@@ -265,8 +265,7 @@ static int run_up(struct up *u, const struct up_options *options, int64_t timeou
     if (!folder_changes_check(m, options->is_new)) return ctl_fail("up", u->c->error);
     look_around(u);
     if (uses_children) m->runner = &children_runner;
-    if (m->runner == &children_runner && !children_have_parent(m) && !ownership_check(m))
-        return ctl_fail("up", u->c->error);
+    if (m->runner == &children_runner && !children_have_parent(m)) ownership_warn(u->c, m->folder);
     if (!sets_no_password(u->c) || !check_edits(u, EDITS_BY_START)) return ctl_fail("up", u->c->error);
     bool stays = options->foreground ||
                  (m->runner == &children_runner && !options->detach && !children_have_parent(m));

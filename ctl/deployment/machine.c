@@ -11,6 +11,7 @@
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/children.h"
 #include "ctl/deployment/digests.h"
+#include "ctl/deployment/ownership.h"
 #include "ctl/deployment/units.h"
 #include <dirent.h>
 #include <errno.h>
@@ -327,6 +328,7 @@ static bool await_answer(struct machine *m, const struct start *s, struct ctl_li
     }
     struct buf log = {0};
     m->runner->describe_log(m, &s->local, &log);
+    ownership_explain(m->folder, &log);
     if (absent_ms >= ABSENT_MS)
         ctl_error(m->ctl, "%s ends as soon as it starts; see %s", s->local.name, buf_cstr(&log));
     else

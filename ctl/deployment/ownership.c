@@ -1,51 +1,38 @@
-/* Only the processes' own files, whose names begin with "torc", count: the operator may keep others beside
- * them. */
+/* Another user's file need not be an obstacle, so it is looked for only after a start has failed. */
 #include "ctl/deployment/ownership.h"
-#include "common/base/mem.h"
 #include "ctl/core/advice.h"
-#include <dirent.h>
-#include <fcntl.h>
+#include <ftw.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define OWN_PREFIX "torc"
+#define OPEN_FOLDERS_MAX 4
 
-static bool has_unreadable_file(const char *path) {
-    bool has = false;
-    struct stat file;
-    DIR *folder = opendir(path);
-    if (folder == NULL) return false;
-    for (const struct dirent *entry; !has && (entry = readdir(folder));)
-        has = strncmp(entry->d_name, OWN_PREFIX, strlen(OWN_PREFIX)) == 0 &&
-              fstatat(dirfd(folder), entry->d_name, &file, 0) == 0 && file.st_uid != geteuid() &&
-              faccessat(dirfd(folder), entry->d_name, R_OK, AT_EACCESS) != 0;
-    closedir(folder);
-    return has;
+static void print_remedy(const char *folder, uid_t owner, struct buf *out) {
+    buf_printf(out, "'chown -R %u ", (unsigned)owner);
+    advice_append_word(out, folder);
+    buf_append_char(out, '\'');
 }
 
-bool ownership_check(struct machine *m) {
-    struct processes list = machine_list_folders(m);
-    struct buf word = {0};
-    bool ok = true;
-    advice_append_word(&word, m->folder);
-    for (unsigned i = 0; ok && i < list.count; i++) {
-        struct local_process local;
-        struct stat folder;
-        machine_process(m, list.all[i].kind, list.all[i].port, &local);
-        if (geteuid() == 0 && stat(local.folder, &folder) == 0 && folder.st_uid != 0) {
-            ctl_say(m->ctl,
-                    "Warning: %s belongs to another user, but the processes will run as root. Before that "
-                    "user starts them again, stop them and run 'chown -R %u %s'.\n",
-                    local.folder, (unsigned)folder.st_uid, buf_cstr(&word));
-            break;
-        }
-        if (has_unreadable_file(local.folder))
-            ok = ctl_error(m->ctl,
-                           "%s has files of another user, such as an 'up' as root leaves. Run 'chown -R %u "
-                           "%s' as root, and repeat this command",
-                           local.folder, (unsigned)geteuid(), buf_cstr(&word));
-    }
-    buf_deinit(&word);
-    mem_free(list.all);
-    return ok;
+void ownership_warn(const struct ctl *c, const char *folder) {
+    struct stat found;
+    struct buf remedy = {0};
+    if (geteuid() != 0 || stat(folder, &found) != 0 || found.st_uid == 0) return;
+    print_remedy(folder, found.st_uid, &remedy);
+    ctl_say(c,
+            "Warning: %s belongs to another user, but the processes will run as root. Before that user "
+            "starts them, stop them and run %s.\n",
+            folder, buf_cstr(&remedy));
+    buf_deinit(&remedy);
+}
+
+static int is_unusable(const char *path, const struct stat *file, int type, struct FTW *position) {
+    if (type == FTW_NS || type == FTW_SL || strcmp(path + position->base, "lost+found") == 0) return false;
+    return file->st_uid != geteuid() && access(path, R_OK | W_OK) != 0;
+}
+
+void ownership_explain(const char *folder, struct buf *out) {
+    if (geteuid() == 0 || nftw(folder, is_unusable, OPEN_FOLDERS_MAX, FTW_PHYS) <= 0) return;
+    buf_append_str(out,
+                   ". The folder has files of another user, such as an 'up' as root leaves. As root, run ");
+    print_remedy(folder, geteuid(), out);
 }

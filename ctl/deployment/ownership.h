@@ -3,10 +3,11 @@
 #ifndef TORC_CTL_DEPLOYMENT_OWNERSHIP_H
 #define TORC_CTL_DEPLOYMENT_OWNERSHIP_H
 
-#include "ctl/deployment/machine.h"
+#include "ctl/core/ctl.h"
 
-/* Call it before processes start as the caller. Warns root of another user's folders. For other callers, it
- * fails with the remedy if a process's folder has another user's file that they cannot read. */
-bool ownership_check(struct machine *m);
+/* Before processes start as the caller: warns root if the machine's folder is another user's. */
+void ownership_warn(const struct ctl *c, const char *folder);
+/* After a failed start: continues its message if the folder has files that the caller cannot use. */
+void ownership_explain(const char *folder, struct buf *out);
 
 #endif
