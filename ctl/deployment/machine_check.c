@@ -73,7 +73,7 @@ static bool check_includes(struct machine *m, const struct layout *l) {
 /* Whether only one process of a machine can have this value. Each has a working directory of its own. */
 static bool is_exclusive(enum process_kind kind, const struct deployment_option *o) {
     if (strcmp(o->name, "view-port") == 0) return strcmp(o->value, "0") != 0;
-    return strcmp(o->name, "unixsocket") == 0 && kind != PROCESS_SENTINEL &&
+    return strcmp(o->name, "unixsocket") == 0 && kind == PROCESS_SERVER &&
            (o->value[0] == '/' || strncmp(o->value, "../", 3) == 0);
 }
 
@@ -97,7 +97,8 @@ static bool claim_listeners(struct machine *m, const struct layout_process *p, s
                        m->deployment->path, o->line, p->host, o->name, o->value,
                        strcmp(o->name, "view-port") == 0
                            ? "Set 'view' under 'ports' instead"
-                           : "Applications connect to the proxy, so put it only under 'proxy-options'");
+                           : "Delete that line: applications connect to the proxy, which has only TCP. "
+                             "A relative path gives each server a socket in its folder");
         texts_add(claims, buf_slice(&claim), 0);
     }
     deployment_options_deinit(&all);

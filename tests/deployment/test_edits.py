@@ -67,7 +67,6 @@ def test_a_state_that_cannot_work_is_refused(sandbox):
     sandbox.on_close(ports.release, taken)
     with socket.create_server((machine.host, taken)):
         for reason, *changes in [("only one could start", option(unixsocket=path), setting(shards=2)),
-                                 ("only one could start", option(unixsocket=path), option("proxy-options", unixsocket=path)),
                                  ("only one could start", option(view_port=taken), setting(replicas=1)),
                                  ("another process has", option("ports", view=taken)),
                                  ("would lock", option(maxclients=5)),
@@ -79,6 +78,8 @@ def test_a_state_that_cannot_work_is_refused(sandbox):
                 change(d)
             d.write()
             assert_refused(machine, reason)
+    edit(d, shards=2, options={"unixsocket": "own.sock", "maxclients": 100})
+    assert "holds only for the servers" in machine.ctl("--yes", "apply", "--force").stdout
 
 
 def store(machine, megabytes):
