@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #define NUMBER_MAX 16
+#define WEIGHT_MIN 0.001 /* that --weights takes */
 
 static const char *number_text(unsigned number, char out[NUMBER_MAX]) {
     snprintf(out, NUMBER_MAX, "%u", number);
@@ -231,6 +232,23 @@ static void add_weights(const struct apply *a, struct step *step, unsigned group
     buf_deinit(&weights);
 }
 
+/* A new shard has the memory only for its final share. So the present shards keep the slots of the shards
+ * that join after this one. */
+static void add_final_weight(const struct apply *a, struct step *step, unsigned group) {
+    const struct record *r = &a->view.record;
+    struct buf weight = {0};
+    unsigned givers = 0, later = 0;
+    for (unsigned i = 0; i < r->group_count; i++)
+        givers += r->groups[i].slots > SLOTS_COUNT / a->d->shards + 1;
+    for (unsigned i = group + 1; i < a->layout.group_count; i++)
+        later += a->layout.groups[i].state == LAYOUT_JOINS;
+    if (givers == 0 || later == 0) return;
+    double share = (double)givers / (givers + later);
+    buf_printf(&weight, "%s=%.9f", a->layout.groups[group].name, share < WEIGHT_MIN ? WEIGHT_MIN : share);
+    words_add(&step->words, "--weights", buf_cstr(&weight), NULL);
+    buf_deinit(&weight);
+}
+
 /* add-shard also completes a group that an interrupted run has left without slots. */
 static void plan_new_shard(struct apply *a, unsigned group) {
     const char *name = a->layout.groups[group].name;
@@ -243,6 +261,7 @@ static void plan_new_shard(struct apply *a, unsigned group) {
                  "Add the shard %s of %s, and move its share of the keys to it.", name, members.ptr);
     words_add(&step->words, "add-shard", buf_cstr(&word), "--acks", number_text(a->d->acks, acks), NULL);
     if (a->layout.groups[group].home.only) words_add(&step->words, "--any-zone", NULL);
+    add_final_weight(a, step, group);
     a->adds_shards = true;
     buf_deinit(&members);
     buf_deinit(&word);

@@ -113,14 +113,15 @@ def test_idle_servers_can_get_much_less_memory(sandbox):
 
 @pytest.mark.parametrize("can_move", [True, False])
 def test_more_shards_make_up_for_smaller_shares(sandbox, can_move):
+    """Half of the data would not fit into the first new shard."""
     d, machine = start(sandbox, machines=2, replicas=1, sentinels=1, memory="60mb",
                        options={"maxmemory-policy": "allkeys-lru", "repl-backlog-size": "128kb", "save": ""})
-    for i in range(340):
-        machine.client().set(i if can_move else "{b}%d" % i, os.urandom(95000))
-    edit(d, shards=2)
+    for i in range(3600):
+        machine.client().set(i if can_move else "{b}%d" % i, os.urandom(10000))
+    edit(d, shards=3)
     d.up()
     done = machine.ctl("--yes", "apply", check=False)
-    assert (done.returncode == 0, "--shrink" not in done.stdout, machine.client().dbsize()) == (can_move, can_move, 340), done.stdout
+    assert (done.returncode == 0, "--shrink" not in done.stdout, machine.client().dbsize()) == (can_move, can_move, 3600), done.stdout
 
 
 def test_a_rolling_restart_does_not_begin_with_a_file_that_up_refuses(sandbox):
