@@ -1,4 +1,6 @@
 """`up` and `down` go by whether a server is ready to take over."""
+import os
+
 import pytest
 import redis
 
@@ -79,3 +81,19 @@ def test_the_members_of_a_shard_get_equal_limits(sandbox):
     assert len({(info["guard_group"], info["maxmemory"]) for info in infos}) == 2
     runs = [machine.spawn("down") for machine in d.machines]  # none may wait for another one
     assert [run.wait() for run in runs] == [0, 0, 0]
+
+
+def test_a_full_cache_restarts_and_moves_to_a_smaller_limit(sandbox):
+    d, _ = start(sandbox, machines=3, shards=1, replicas=1, memory="30mb", options={"maxmemory-policy": "allkeys-lru"})
+    servers = [machine.client(d.settings["ports"]["server"]) for machine in d.machines[:2]]
+    for batch in range(200):
+        servers[0].mset({"{%d}:%d" % (batch, i): os.urandom(10000) for i in range(20)})
+        assert servers[1].info("replication")["takeover_ready"]
+    assert "has taken over" in d[0].ctl("down").stdout and is_ready(d[0].up())
+
+    del d.machines[1], d.settings["machines"][1]
+    edit(d, memory="20mb")
+    d.up()
+    servers[0].config_set("maxmemory", 20 * MB)
+    d[0].ctl("--yes", "apply", "--shrink")
+    assert d[0].client().dbsize() > 1000
