@@ -199,7 +199,8 @@ TEST = seeded(FIXED_SEED, [
 CI = seeded(SEED, [
     BUILD_PROGRAMS,
     BUILD_NPM,
-    waits("quick-operator", "tests/operating/run 3 --count 2 --length 2 --no-shrink --build build/debug", PROGRAMS),
+    waits("quick-operator", "tests/operating/run 3 --count 2 --conditions --steps edit-fixed-option+restart-each crash-all "
+          "--build build/debug", PROGRAMS),
     *rotating_share(3),
     computes("check", "utils/check"),
     computes("lint", "make -s --no-print-directory BUILD=debug lint-added", PROGRAMS, HOUR, CORES, writes="debug"),

@@ -1,33 +1,49 @@
 """The table of actions. Each begins in a healthy deployment and is followed by the printed advice, so any of them can be left out
 of a sequence."""
+import concurrent.futures
 import contextlib
+import copy
 import functools
+import itertools
 import random
 import shutil
+import signal
 import time
+import unittest.mock
 
 from lib import succeeds, wait_until
+from lib.file_deployment import running_in
 
 from .commands import COMMANDS, Row, run_command
-from .promises import apply, follow_advice, state_of
-from .world import SHAPES, UP, Machine, require
+from .conditions import CACHE_SERVER_MB, make_cache
+from .load import KEYS, keys_of
+from .promises import apply, check_can_take_over, check_served, files_set_aside, follow_advice, is_ready, state_of
+from .world import SEVERAL, SHAPES, UP, Machine, require
 
-SEVERAL = ("three-machines", "two-sites")
 ACTIONS = {}  # name -> the function, its family, and the shapes that it suits
 WRITES_GO_ON_S = 0.5
+LATE_BOOT_S = 8
+
+
+class PowerCut(Exception):
+    """Ends an action at a "Done" or "Ready"."""
 
 
 class Step:
     """What an action works with, and what it tells the checks."""
 
-    def __init__(self, world, load, seed):
-        self.world, self.load, self.rng = world, load, random.Random(seed)
+    def __init__(self, sequence, world, load, seed):
+        self.sequence, self.world, self.load, self.rng = sequence, world, load, random.Random(seed)
         self.machine = self.rng.choice(world.machines)
         self.earlier = set(load.acknowledged)
-        self.at_risk = set()  # the keys whose loss the fault accounts for
+        self.at_risk = set()  # the writes whose loss the fault accounts for
         self.is_cut = False   # a primary may take writes that no replica gets, until the advice has been followed
-        self.loss_names = {}  # key -> a pattern that a message must match if the key is lost
+        self.loss_names = {}  # write -> a pattern that a message must match if the write is lost
         self.accepts_loss = False
+        self.may_split = False  # the fault accounts for half a transaction
+        self.is_orderly = True
+        self.set_aside, self.key_count = files_set_aside(world), world.client().dbsize()
+        self.old_settings, self.old_passwords = copy.deepcopy(world.settings), list(world.passwords)
 
     def shuffled(self):
         return self.rng.sample(self.world.machines, len(self.world.machines))
@@ -42,14 +58,45 @@ class Step:
     def cut_begins(self):
         self.await_copies()
         self.is_cut = self.world.settings["replicas"] > 0 and not self.world.settings.get("acks")
+        self.is_orderly, self.may_split = False, self.is_cut
+
+    def save_everywhere(self):
+        """As the save points do in time."""
+        self.await_copies()
+        with concurrent.futures.ThreadPoolExecutor(16) as pool:
+            list(pool.map(save, self.world.clients("server").values()))
 
     def risks_latest_writes(self):
         self.at_risk |= self.load.sent() - self.earlier
 
 
+def save(client):
+    wait_until(lambda: succeeds(client.save), "SAVE works")
+
+
+def fill(world, names, value_bytes):
+    """With values that cost little to send and to save. A cache may refuse some of them."""
+    pipeline = world.client().pipeline(transaction=False)
+    for name in names:
+        pipeline.eval("redis.call('SETRANGE', KEYS[1], ARGV[1], 'x') redis.call('EXPIRE', KEYS[1], 86400)", 1, name, value_bytes)
+    pipeline.execute(raise_on_error=not world.has("full-cache"))
+
+
+def fill_cache(world):
+    def evictions():
+        return world.client().info("stats")["evicted_keys"]
+
+    before, names = evictions(), ("filling:%d" % i for i in itertools.count())
+    wait_until(lambda: fill(world, itertools.islice(names, 100), 30000) or evictions() > before, "the cache is full")
+
+
+def name_of(function):
+    return function.__name__.replace("_", "-")
+
+
 def action(family, shapes=tuple(SHAPES)):
     def register(function):
-        ACTIONS[function.__name__.replace("_", "-")] = function, family, shapes
+        ACTIONS[name_of(function)] = function, family, shapes
         return function
     return register
 
@@ -59,7 +106,7 @@ def action(family, shapes=tuple(SHAPES)):
 def stop_in_turn(step):
     for machine in step.shuffled():
         if step.rng.random() < 0.7:
-            machine.must("down")
+            machine.down("--yes")
         else:
             machine.shut_down()
         time.sleep(WRITES_GO_ON_S)
@@ -91,10 +138,22 @@ def down_all(step):
 
 @action("stop", SEVERAL)
 def restart_each(step):
+    """The operator goes on as soon as `up` succeeds. After an edit that `up` does not accept, this ends in an outage."""
+    world = step.world
+    is_rolling = survives_a_machine(world) and world.shape == "three-machines"  # at a site, a machine may have two of three voters
+    is_reachable = step.old_passwords == world.passwords and all(
+        step.old_settings.get(name) == world.settings.get(name) for name in ("tls", "replicas", "acks"))
     for machine in step.shuffled():
-        machine.must("down")
+        machine.down(*[] if is_reachable else ["--yes"])
+        if is_rolling and is_reachable:
+            check_served(world, [other for other in world.machines if other is not machine])
         time.sleep(WRITES_GO_ON_S)
-        machine.ctl("up", "--detach", "--timeout", 5)
+        if not is_reachable:
+            machine.ctl("up", "--detach", "--timeout", 5)
+            continue
+        if is_ready((0, machine.must("up", "--detach", "--timeout", 60))):
+            check_can_take_over(world, machine)
+        check_served(world, [machine])
 
 
 # --- each edit of the file, followed in each way ---
@@ -117,7 +176,8 @@ def edit_data_files(step, settings):
 
 
 def edit_appendonly(step, settings):
-    toggle(settings["options"], "appendonly", "yes", "no")
+    toggle(settings["options"], "appendonly", *step.rng.sample(["yes", "no"], 2))
+    step.world.may_shrink |= settings["options"]["appendonly"] == "no"
 
 
 def edit_ports(step, settings):
@@ -141,13 +201,28 @@ def edit_tls(step, settings):
 
 
 def edit_shards(step, settings):
-    toggle(settings, "shards", *step.rng.sample([1, 2, 3], 2))
+    if step.world.has("full-cache"):
+        settings["shards"] += 1
+        make_cache(step.world)
+        step.world.may_shrink = True  # a server that had a larger share than the others may lose it
+    else:
+        toggle(settings, "shards", *step.rng.sample([1, 2, 3], 2))
+        step.world.may_shrink |= settings["shards"] < step.old_settings["shards"]
+
+
+def edit_memory(step, settings):
+    """The data always fits."""
+    if step.world.has("full-cache"):
+        settings["memory"] = "%dmb" % (int(settings["memory"].removesuffix("mb")) + CACHE_SERVER_MB // 2)
+    else:
+        toggle(settings, "memory", "240mb", "18gb")
 
 
 def edit_copies(step, settings):
     if step.world.shape != "two-sites":
         toggle(settings, "replicas", *step.rng.sample([0, 1, 2], 2))
     settings["acks"] = step.rng.randrange(2) if settings["replicas"] >= 2 else 0
+    step.world.may_shrink |= any(settings[name] < step.old_settings.get(name, 0) for name in ("replicas", "acks"))
 
 
 def edit_maxdisk(step, settings):
@@ -158,7 +233,7 @@ def edit_maxdisk(step, settings):
 
 def interrupted_apply(step):
     step.world.on_all(*UP)
-    step.machine.ctl("--yes", "apply", "--shrink", "--force", interrupt_after_s=step.rng.uniform(0.1, 2))
+    step.machine.ctl("--yes", "apply", *["--shrink"] * step.world.may_shrink, "--force", interrupt_after_s=step.rng.uniform(0.1, 2))
 
 
 def nothing(_):
@@ -166,7 +241,7 @@ def nothing(_):
 
 
 EDITS = [edit_options, edit_fixed_option, edit_data_files, edit_appendonly, edit_second_password, edit_password, edit_tls, edit_shards,
-         edit_copies, edit_ports, edit_maxdisk]
+         edit_copies, edit_ports, edit_maxdisk, edit_memory]
 # What the operator does before the edit, and after it.
 WAYS = {"apply": (nothing, lambda step: apply(step.world, machine=step.machine)), "interrupted-apply": (nothing, interrupted_apply),
         "up": (nothing, nothing), "restart-each": (nothing, restart_each), "restart-all": (nothing, restart_all),
@@ -176,11 +251,14 @@ WAYS = {"apply": (nothing, lambda step: apply(step.world, machine=step.machine))
 def edit_file(edit, before, after, step):
     before(step)
     edit(step, step.world.settings)
+    if step.world.has("two-edits"):
+        others = [other for other in EDITS if other is not edit and step.sequence.suits(name_of(other) + "+up")]
+        step.rng.choice(others)(step, step.world.settings)
     step.world.write()
     after(step)
 
 
-ACTIONS.update({"%s+%s" % (edit.__name__.replace("_", "-"), name): (functools.partial(edit_file, edit, *way), "edit", tuple(SHAPES))
+ACTIONS.update({"%s+%s" % (name_of(edit), name): (functools.partial(edit_file, edit, *way), "edit", tuple(SHAPES))
                 for edit in EDITS for name, way in WAYS.items()})
 
 
@@ -189,7 +267,9 @@ def cache_gets_an_append_only_file(step):
     options = step.world.settings["options"]
     options.update(save="", appendonly="no")
     step.world.write()
-    follow_advice(step.world)
+    step.world.may_shrink = True
+    with unittest.mock.patch.object(step.world, "on_done"):  # a power cut would rightly empty the cache
+        follow_advice(step.world)
     del options["save"]
     options["appendonly"] = "yes"
     step.world.write()
@@ -205,14 +285,55 @@ def wrong_folder_in_the_file(step):
     undo()
 
 
-@action("edit")
-def mistake_in_the_file(step):
-    before, undo = state_of(step.world), step.world.undoer()
-    step.world.settings["options"].update({"slowlog-max-len": "7", "maxmemory-policy": "none-such"})
-    step.world.write()
-    codes = [step.machine.ctl(*UP)[0], step.machine.ctl("--yes", "apply")[0]]
+# --- edits that must be refused; each returns the option of the servers that it would change ---
+
+def unknown_policy(world):
+    world.settings["options"]["maxmemory-policy"] = "none-such"
+    return "maxmemory-policy"
+
+
+def one_socket_for_all(world):
+    if world.servers_per_machine() == 1:
+        return unknown_policy(world)
+    world.settings["options"]["unixsocket"] = str(world.sandbox.folder / "redis.sock")
+    return "unixsocket"
+
+
+def too_little_memory(world):
+    if world.is_cold:
+        return unknown_policy(world)
+    if not world.has("full-cache"):
+        fill(world, ["ballast:%d" % i for i in range(8 * world.settings["shards"])], 2 << 20)
+    world.settings["memory"] = "%dmb" % (CACHE_SERVER_MB // 2 * world.servers_per_machine())
+    return "maxmemory"
+
+
+def refused_edit(mistake, step):
+    """The machine then restarts with that file. Its `up` may refuse too, or start the servers as they were."""
+    world, undo = step.world, step.world.undoer()
+    machine = max(step.shuffled(), key=lambda one: len(one.ports("server")))
+    option, before = mistake(world), state_of(world)
+
+    def values():
+        return {(port, world.client(machine, port).config_get(option)[option]) for port in machine.ports("server")}
+
+    old_values = values()
+    world.settings["options"]["slowlog-max-len"] = "7"
+    world.write()
+    code, text = machine.ctl("--yes", "apply", "--force")
+    redo = world.undoer()
     undo()
-    require(all(codes) and state_of(step.world) == before, "a refusal changes nothing", codes)
+    require(code == 1 and state_of(world) == before and values() == old_values, "a refusal changes nothing", text)
+    redo()
+    if step.rng.random() < 0.7:
+        machine.ctl("--yes", "down")
+    code, text = machine.ctl(*UP)
+    world.expect(not is_ready((code, text)) and values() <= old_values, "a restart does not apply a refused edit", (values(), text))
+    undo()
+
+
+ACTIONS.update({name_of(mistake): (functools.partial(refused_edit, mistake), "mistake", tuple(SHAPES))
+                for mistake in (unknown_policy, one_socket_for_all, too_little_memory)})
 
 
 # --- machines and their addresses ---
@@ -221,9 +342,11 @@ def move(step, machines, stops_first):
     if not stops_first:
         step.cut_begins()  # to the others it is a cut link
     for machine in machines if stops_first else []:
-        machine.must("down")
+        machine.down()
     for machine in machines:
         step.world.change_address(machine)
+    if not step.world.passwords:
+        edit_password(step, None)  # a machine on a network needs one
     step.world.write()
 
 
@@ -254,7 +377,11 @@ def replace_machine(step):
     with step.load.paused():
         world.machines[world.machines.index(old)] = Machine(world, old.site)
     world.write()
-    follow_advice(world)
+    try:
+        follow_advice(world)
+    except PowerCut:
+        old.crash()
+        raise
     old.must("down")
 
 
@@ -264,27 +391,75 @@ def survives_a_machine(world):
     return len(world.machines) > 1 and world.settings["replicas"] > 0
 
 
-def crash(step, machines):
+def save_and_write(step):
+    """Only the primaries save."""
     step.await_copies()
-    step.world.note("crash of %s" % [machine.host for machine in machines])
-    for machine in machines:
+    save(step.world.client())
+    step.load.write(step.world.client(), 24)
+
+
+def account_for_crash(step):
+    """The writes of earlier steps are saved, and must stay with any settings."""
+    step.is_orderly = False
+    for settings in (step.old_settings, step.world.settings):
+        options = settings["options"]
+        if options.get("appendonly") == "no":
+            step.accepts_loss = step.may_split = True
+        if options.get("appendonly") == "no" or options.get("appendfsync") != "always" or (settings["replicas"] and not settings.get("acks")):
+            step.risks_latest_writes()
+
+
+def cut_power(step):
+    world = step.world
+    world.note("all machines crash")
+    for machine in world.machines:
+        machine.signal(signal.SIGSTOP, machine.pids())
+    for machine in world.machines:
         machine.crash()
-    options = step.world.settings["options"]
-    is_on_disk = (options.get("appendonly"), options.get("appendfsync")) == ("yes", "always")
-    if not is_on_disk and (len(machines) > 1 or not survives_a_machine(step.world)):
-        step.at_risk, step.accepts_loss = step.load.sent(), True  # as with Redis, a crash loses what was not saved
-    elif step.world.settings["replicas"] and not step.world.settings.get("acks"):
-        step.risks_latest_writes()
+    account_for_crash(step)
+    if world.has("late-boot"):
+        world.on_all("up", "--detach", "--timeout", LATE_BOOT_S, machines=step.shuffled()[1:])
 
 
-@action("fault")
+@action("crash")
+def crash_a_server(step):
+    save_and_write(step)
+    machine, port = step.rng.choice([(machine, port) for machine in step.world.machines for port in machine.ports("server")])
+    step.world.note("%s:%d crashes" % (machine.host, port))
+    step.world.expects_restarts = True
+    (pid,) = machine.signal(signal.SIGKILL, [machine.pid_of(port)])
+    wait_until(lambda: pid not in running_in(machine.folder).values(), "the server has ended")
+    account_for_crash(step)
+
+
+@action("crash", SEVERAL)
 def crash_one(step):
-    crash(step, [step.machine])
+    save_and_write(step)
+    step.world.note(step.machine.host + " crashes")
+    step.machine.crash()
+    step.is_orderly = False
+    if not step.world.settings.get("acks"):
+        account_for_crash(step)
 
 
-@action("fault", SEVERAL)
+@action("crash")
 def crash_all(step):
-    crash(step, step.shuffled())
+    save_and_write(step)
+    cut_power(step)
+
+
+def hang(kind, step):
+    """All processes of a kind stand still, so no application is served."""
+    pids = [pid for machine in step.world.machines for name, pid in running_in(machine.folder).items() if name.startswith(kind)]
+    if kind == "server":
+        step.cut_begins()
+    step.machine.signal(signal.SIGSTOP, pids)
+    code, text = step.machine.ctl("check")
+    step.machine.signal(signal.SIGCONT, pids)
+    step.world.expect(code == 1, "check fails in an outage", text)
+
+
+ACTIONS.update({"each-%s-hangs" % kind: (functools.partial(hang, kind), "outage", tuple(SHAPES)) for kind in ("proxy", "server")})
 
 
 def delete_folder(step, pattern):
@@ -306,9 +481,10 @@ def lose(step, pattern, has_copy):
     folder = delete_folder(step, pattern)
     for member, keys in held:
         if folder.name in ("torc", "server-%d" % member.port):
-            step.at_risk.update(keys)
-            step.loss_names.update(dict.fromkeys(keys, member.group + " has lost data|all data is lost"))
-    step.accepts_loss = not has_copy
+            writes = {number for number in step.load.sent() if set(keys_of(number)) & set(keys)}
+            step.at_risk |= writes
+            step.loss_names.update(dict.fromkeys(writes, member.group + " has lost data|all data is lost"))
+    step.accepts_loss = step.may_split = not has_copy
 
 
 @action("fault")
@@ -338,8 +514,9 @@ def lose_folder_while_running(step):
 @action("fault")
 def down_with_full_disk(step):
     filler = step.machine.disk / "filler"
-    with contextlib.suppress(OSError):
-        filler.write_bytes(bytes(step.world.disk_mb << 20))
+    with contextlib.suppress(OSError), open(filler, "wb", buffering=0) as file:
+        while file.write(bytes(1 << 20)):
+            pass
     step.machine.ctl("down", interrupt_after_s=8)
     filler.unlink()
 
@@ -379,6 +556,7 @@ def takeover_and_return(step):
     for machine in main:
         machine.crash()
     step.risks_latest_writes()
+    step.is_orderly, step.may_split = False, True
     step.loss_names = dict.fromkeys(step.at_risk, "AT RISK: writes that have not reached")
     standby[0].must("--yes", "takeover", standby[0].site)
     wait_until(lambda: succeeds(step.load.write, world.client(standby[0])), "the standby takes writes")
@@ -388,7 +566,7 @@ def takeover_and_return(step):
 def main_site_reboots_before_its_link(step):
     main, _ = sites_of(step.world)
     step.await_copies()
-    step.accepts_loss = True
+    step.is_orderly, step.accepts_loss, step.may_split = False, True, True
     step.world.sites.cut()
     for machine in main:
         machine.crash()
@@ -442,11 +620,12 @@ def import_files(step):
 
 @action("transfer")
 def restore_missing_keys(step):
-    folder, client = back_up(step), step.world.client()
-    key = step.rng.choice(sorted(step.earlier))
-    client.delete(key)
-    require(key in step.machine.must("compare", *folder.glob("*.rdb")), "compare has its whole effect", key)
-    step.machine.must("--yes", "restore", *folder.glob("*.rdb"), "--match", key)
+    with step.load.paused():
+        folder, client = back_up(step), step.world.client()
+        key = step.rng.choice([key for key in KEYS if client.exists(key)])
+        client.delete(key)
+        require(key in step.machine.must("compare", *folder.glob("*.rdb")), "compare has its whole effect", key)
+        step.machine.must("--yes", "restore", *folder.glob("*.rdb"), "--match", key)
 
 
 @action("transfer")

@@ -1,4 +1,5 @@
 """The table of the commands that need no action of their own: when each must work, and what shows its effect."""
+import collections
 import dataclasses
 from typing import Callable
 
@@ -23,6 +24,14 @@ def says(*parts):
 
 def count_slots(ranges):
     return sum(int(part.split("-")[-1]) - int(part.split("-")[0]) + 1 for part in ranges.replace(",", " ").split())
+
+
+def is_spread(record):
+    """No primary has a replica on a machine with two primaries fewer than its own."""
+    host = {member.id: member.address.split(":")[0] for member in record.members}
+    primaries = collections.Counter(host[group.primary_id] for group in record.groups.values())
+    return all(primaries[host[record.groups[member.group].primary_id]] - primaries[host[member.id]] < 2
+               for member in record.members if member.id not in record.standby_members)
 
 
 def rows(step):
@@ -64,6 +73,7 @@ def rows(step):
         "role": Row("set role%d +ping" % number,
                     lambda *_: all(world.client(one).execute_command("ACL", "GETROLE", "role%d" % number) for one in world.machines)),
         "slots": Row("%s %s" % (group, old.slots[group].replace(" ", ",")), lambda new, _: new.slots == old.slots),
+        "spread": Row("", lambda new, _: is_spread(new)),
         "standby": Row("--none", lambda new, _: new.standby is None),
         "status": Row("", says(*addresses)),
         "switch": Row(other_site, lambda new, _: new.standby == main_site, has_standby, "no standby"),
@@ -80,15 +90,17 @@ def rows(step):
 
 
 COMMANDS = ("abandon acks add add-shard cancel colocate config create describe drill failover home locate move pin rebalance recover remove "
-            "remove-shard role slots standby status switch takeover top transactions unpin upgrade user verify watch").split()
+            "remove-shard role slots spread standby status switch takeover top transactions unpin upgrade user verify watch").split()
 
 
 def run_command(name, step, row=None):
     """If it makes the deployment differ from the file, the advice brings it back."""
     row, before = row or rows(step)[name], state_of(step.world)
+    step.world.may_shrink |= name in ("acks", "home")  # the file takes back what they have added
     code, text = step.machine.ctl("--yes", name, *row.arguments.split())
     if row.works:
         require(code == 0 and row.has_effect(step.world.record(), text), name + " has its whole effect", text)
+        step.world.on_done()
     else:
         require(code == 1 and row.cause in text, name + " refuses, and names the cause", text)
         require(state_of(step.world) == before, "a refusal changes nothing", text)

@@ -1,6 +1,7 @@
 """The operator who follows the printed advice, and the promises that are checked after each step."""
 import contextlib
 import functools
+import itertools
 import re
 import shlex
 import shutil
@@ -9,9 +10,10 @@ import time
 
 import redis
 
-from lib import TIMEOUT_S, wait_until
+from lib import TIMEOUT_S, succeeds, wait_until
 from lib.file_deployment import running_in
 
+from .load import KEYS
 from .world import UP, Violation, require
 
 ONLY_SHOWS = ("status", "check", "watch", "top", "compare")
@@ -20,12 +22,12 @@ ACCEPTS_LOSS = re.compile(r"--new|failover \S+ --force|abandon|recover|takeover|
 GIVES_UP = re.compile(r"remove|acks|cancel")
 # The operator has no more cores, and cannot undelete a folder.
 NOT_AN_OPTION = re.compile(r".*machine's cores.*|To bring the files back.*?\. ")
-# A deployment that is smaller than the manual recommends always has these problems.
-TOO_SMALL = re.compile(r"no replica|only one sentinel|fewer than three|[Nn]o failover|cannot fail over")
+# Problems that the file itself asks for, so that no wait and no advice ends them.
+OF_THE_FILE = re.compile(r"has no replica:|only one sentinel")
 
 
 def is_ready(result):
-    return result[0] == 0 and re.search("^Ready", result[1], re.M) and "differs" not in result[1]
+    return result[0] == 0 and re.search("^Ready", result[1], re.M) and "deployment differs" not in result[1]
 
 
 def advice_in(text, accepts_loss):
@@ -38,43 +40,59 @@ def advice_in(text, accepts_loss):
 
 def apply(world, *flags, machine=None):
     """Repeats it with each flag that it asks for."""
-    code, text = (machine or world.machines[0]).ctl("--yes", "apply", *flags)
+    machine = machine or world.machines[0]
+    world.expect(world.may_shrink or "--shrink" not in flags, "--shrink is needed only for a risk", world.messages[-600:])
+    with world.lag(machine):
+        code, text = machine.ctl("--yes", "apply", *flags)
     asked = [flag for flag in ("--shrink", "--revert", "--force") if code and flag in text.splitlines()[-1] and flag not in flags]
     if asked:
         return apply(world, *flags, *asked, machine=machine)
     if code == 0:
         check_file_is_in_force(world, "apply")
+        world.on_done()
     return code, text
 
 
 def follow(world, machine, command):
     words = shlex.split(command)
     if words[0] == "apply":
-        return apply(world, *words[1:], machine=machine)[1]
+        return apply(world, *(word for word in words[1:] if word != "--shrink"), machine=machine)[1]
     if words[0] == "up":
         return "".join(text for _, text in world.on_all(*UP, *words[1:])) if words[1:] else ""  # each round begins with `up`
     return machine.ctl("--yes", *words)[1]
 
 
 def find_trouble(world):
-    """Returns what `up` or `check` has said, for each machine that is not satisfied."""
+    """Returns what `up` has said, for each machine that is not satisfied."""
     results = dict(zip(world.machines, world.on_all(*UP)))
     trouble = {machine: result[1] for machine, result in results.items() if not is_ready(result)}
     if trouble:
         return trouble
     check_file_is_in_force(world, "up")
-    code, text = world.machines[0].ctl("--json", "check", "--ignore-placement")
-    problems = [line for line in re.findall(r'\{[^{}]*"fix"[^{}]*\}', text) if not re.search('"(notice|placement)"', line)]
-    is_healthy = code == 0 or (problems and all(TOO_SMALL.search(line) for line in problems))
-    return {} if is_healthy else {world.machines[0]: "\n".join(problems) or text}
+    world.on_done()
+    return {}
+
+
+def find_problems(world, is_last_round):
+    """The same for `check`, once all machines are ready."""
+    flags = ["--ignore-placement"] * (world.shape == "two-sites")  # the file asks to survive a loss for which a site has too few machines
+    code, text = world.machines[0].ctl("--json", "check", *flags)
+    problems = "\n".join(line for line in re.findall(r'\{[^{}]*"fix"[^{}]*\}', text) if '"notice"' not in line) or text
+    if is_last_round or all(map(OF_THE_FILE.search, problems.splitlines())):
+        world.expect(code == 0, "check passes", problems)
+        return {}
+    return {world.machines[0]: problems} if code else {}
 
 
 def follow_advice(world, accepts_loss=False):
     """Runs `up` everywhere, and does what the messages say, until all machines are ready and `check` passes."""
-    deadline_s, rounds = time.monotonic() + TIMEOUT_S, 0
-    while trouble := find_trouble(world):
-        rounds += 1
-        require(rounds < 5 or time.monotonic() < deadline_s, "the advice works", "".join(trouble.values()))
+    deadline_s = time.monotonic() + TIMEOUT_S
+    for rounds in itertools.count(1):
+        is_last_round = rounds >= 6 and time.monotonic() > deadline_s
+        trouble = find_trouble(world) or find_problems(world, is_last_round)
+        if not trouble:
+            return
+        require(not is_last_round, "the advice works", "".join(trouble.values()))
         followed = set()
         for machine, text in trouble.items():
             for folder in re.findall(r"(\S+) has files that .* Move them away", text):
@@ -85,7 +103,7 @@ def follow_advice(world, accepts_loss=False):
                 if (key := (command, machine if command == "down" else None)) not in followed:
                     followed.add(key)
                     commands += advice_in(follow(world, machine, command), accepts_loss)
-        time.sleep(0 if followed else 0.5)
+        time.sleep(0 if followed else 0.5 * rounds)
 
 
 def check_passwords(world, members):
@@ -98,7 +116,7 @@ def check_passwords(world, members):
     for password in [None, *world.used_passwords]:
         for address, client in world.clients("", password=password).items():
             if address in members or address.endswith(":6379"):
-                require(works(client) == (password in world.passwords), "only the current passwords work",
+                require(works(client) == (password in (world.passwords or [None])), "only the current passwords work",
                         "%s at %s" % (password, address))
 
 
@@ -116,13 +134,14 @@ def check_file_is_in_force(world, command):
         servers = {address: client for address, client in world.clients("server").items() if address in members}
         for clients, options in ((servers, settings["options"]), (world.clients("proxy"), settings["proxy-options"])):
             for address, client in clients.items():
-                actual = {name: client.config_get(name)[name] for name in options}
-                require(actual == options, promise, "%s has %s" % (address, actual))
+                actual = {name: client.config_get(name)[name] for name in options if name != "rename-command"}
+                require(actual.items() <= options.items(), promise, "%s has %s" % (address, actual))
         limit = int(settings.get("maxdisk", "0gb").removesuffix("gb")) << 30
+        least = limit // max(len(machine.ports("server")) for machine in world.machines) - (1 << 20)
         for machine in world.machines:
             shares = [int(client.config_get("maxdisk")["maxdisk"]) for address, client in servers.items()
                       if address.startswith(machine.host + ":")]
-            require(not shares or limit - (len(shares) << 20) <= sum(shares) <= limit, promise, "maxdisk is %s" % shares)
+            require(not shares or (min(shares) >= least and sum(shares) <= limit), promise, "maxdisk is %s" % shares)
     except redis.RedisError as error:
         raise Violation(promise, repr(error)) from error
 
@@ -140,24 +159,63 @@ def check_values_are_cold(world):
             wait_until(functools.partial(is_in_force, client), "the values of %s are where maxdisk says" % address)
 
 
-def check_writes(world, load, at_risk, loss_names):
+def check_served(world, machines):
+    """Writes to each shard through the proxies of these machines."""
+    def touch(machine):
+        pipeline = world.client(machine).pipeline(transaction=False)
+        for key in KEYS[:16]:
+            pipeline.append(key, "")
+        pipeline.execute()
+
+    for machine in machines:
+        try:
+            if not succeeds(touch, machine):  # a request that was on its way to a stopped server may fail
+                touch(machine)
+        except redis.RedisError as error:
+            raise Violation("clients are served after an orderly step", "%s: %r" % (machine.host, error)) from error
+
+
+def check_can_take_over(world, machine):
+    for port in machine.ports("server"):
+        info = world.client(machine, port).info()
+        state = {name: info.get(name) for name in ("loading", "async_loading", "master_sync_in_progress")}
+        world.expect(not any(state.values()), "Ready means ready to take over", "%s:%d has %s" % (machine.host, port, state))
+
+
+def check_writes(step):
+    world, load = step.world, step.load
+
     def read():
         with contextlib.suppress(redis.RedisError):
             for machine in world.machines:
                 load.write(world.client(machine))
-            return [load.missing()]
+            return load.damage()
         return None
 
-    (missing,) = wait_until(read, "every proxy serves")
-    wrong = sorted(missing - at_risk)
-    require(not wrong, "no acknowledged write is lost", "%d of %d, such as %s" % (len(wrong), len(load.acknowledged), wrong[:5]))
-    for pattern in {loss_names[key] for key in missing if key in loss_names}:
+    missing, halves = wait_until(read, "every proxy serves")
+    wrong = sorted(missing - step.at_risk)
+    world.expect(not wrong, "no acknowledged write is lost", "%d of %d, such as %s" % (len(wrong), len(load.acknowledged), wrong[:5]))
+    world.expect(step.may_split or not halves, "no transaction is half", sorted(halves))
+    for pattern in {step.loss_names[number] for number in missing if number in step.loss_names}:
         require(re.search(pattern, world.messages), "a loss is named", pattern)
-    load.acknowledged -= missing
+    load.written_off |= missing | halves
+
+
+def files_set_aside(world):
+    return {(machine.home.name, path.name) for machine in world.machines for path in machine.folder.glob("*/discarded-*.rdb")}
+
+
+def check_orderly(step):
+    """A full cache evicts some keys for the writes, connections and buffers of any step."""
+    world = step.world
+    added, keys = files_set_aside(world) - step.set_aside, world.client().dbsize()
+    world.expect(not added, "an orderly step sets nothing aside", added)
+    world.expect(not world.has("full-cache") or world.may_shrink or keys >= 0.8 * step.key_count, "an orderly step evicts nothing",
+                 "%d of %d keys are left" % (keys, step.key_count))
 
 
 def check_no_crash(world):
-    signs = b"BUG REPORT|panic: " + (b"" if world.has_interrupted_down else b"|has ended, and will be started again")
+    signs = b"BUG REPORT|panic: " + (b"" if world.expects_restarts else b"|has ended, and will be started again")
     for path in (path for machine in world.machines for path in machine.folder.glob("*.log")):
         require(not re.search(signs, path.read_bytes()), "no process crashes", path)
 

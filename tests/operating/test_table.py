@@ -6,7 +6,8 @@ import pytest
 
 from operating.actions import ACTIONS
 from operating.commands import COMMANDS
-from operating.sequence import SETUPS, deal
+from operating.conditions import CONDITIONS
+from operating.sequence import SETUPS, deal, draw
 
 HAVE_OWN_ACTIONS = {"up", "down", "apply", "check", "export", "backup", "restore", "import", "compare"}
 
@@ -15,6 +16,12 @@ HAVE_OWN_ACTIONS = {"up", "down", "apply", "check", "export", "backup", "restore
 def test_each_command_has_an_action(sandbox):
     usage = subprocess.run([sandbox.program("torc-ctl"), "--help"], capture_output=True, text=True, check=True).stdout
     assert set(re.findall(r"^  ([a-z][a-z-]*)", usage, re.M)) == HAVE_OWN_ACTIONS | set(COMMANDS)
+
+
+@pytest.mark.parametrize("name", CONDITIONS)
+def test_each_condition_meets_its_actions(name):
+    steps = [step for sequence in map(draw, range(200)) if name in sequence.conditions for step in sequence.steps]
+    assert any(re.search(CONDITIONS[name].meets, step.split("/")[0]) for step in steps)
 
 
 def test_each_action_is_dealt_once(rng):

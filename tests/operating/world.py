@@ -2,12 +2,15 @@
 import concurrent.futures
 import contextlib
 import copy
+import functools
+import math
 import os
 import pathlib
 import shutil
 import signal
 import subprocess
 import tempfile
+import threading
 import time
 
 import redis
@@ -15,12 +18,15 @@ import yaml
 
 from lib import TIMEOUT_S, Certificates, Network, Sites, wait_until
 from lib.file_deployment import running_in
-from lib.network import run
+from lib.network import CLONE_NEWNET, run, system_call
 from lib.record import Record
 
-SHAPES = {"one-machine": ["eu"], "three-machines": ["eu"] * 3, "two-sites": ["eu", "eu", "us", "us"]}
+SHAPES = {"plain": ["eu"], "one-machine": ["eu"], "three-machines": ["eu"] * 3, "two-sites": ["eu", "eu", "us", "us"]}
+SEVERAL = ("three-machines", "two-sites")
 PROXY_PORT = 6379
-DISK_MB, COLD_DISK_MB = 64, 256  # of a machine; in a cold world each write takes a block of its own
+DISK_MB, LARGE_DISK_MB = 64, 256  # of a machine; in a cold world each write takes a block of its own
+LAG_S = 6
+SOCKET_BUFFER_BYTES = 65536  # where replicas lag, so that a small burst of writes does not fit into the kernel's buffers
 UP = ("up", "--detach", "--timeout", 15)
 
 
@@ -39,17 +45,33 @@ def require(condition, promise, details):
 
 class Machine:
     def __init__(self, world, site):
-        self.world, self.site, self.net = world, site, world.sites.add_machine(site)
+        self.world, self.site = world, site
+        self.net = world.sites.add_machine(site) if world.sites else world.network.add_machines(1)[0]
+        self.is_on_loopback = world.shape == "plain"
         self.home = world.sandbox.folder / ("machine-%d" % self.net.number)
         self.disk = self.home / "disk"
         self.folder = self.disk / "torc"
         self.disk.mkdir(parents=True)
         run("mount", "-t", "tmpfs", "-o", "size=%dm" % world.disk_mb, "tmpfs", self.disk)
         world.sandbox.on_close(self.close)
+        if world.has("lagging-replicas"):
+            with self.entered():
+                for name in ("tcp_rmem", "tcp_wmem"):
+                    pathlib.Path("/proc/sys/net/ipv4", name).write_text("4096 16384 %d" % SOCKET_BUFFER_BYTES, encoding="ascii")
 
     @property
     def host(self):
-        return self.net.address
+        return "127.0.0.1" if self.is_on_loopback else self.net.address
+
+    @contextlib.contextmanager
+    def entered(self):
+        """Moves the calling thread into the machine's network namespace."""
+        with open("/proc/thread-self/ns/net", "rb") as outside, open("/proc/%d/ns/net" % self.net.holder.pid, "rb") as inside:
+            system_call("setns", inside.fileno(), CLONE_NEWNET)
+            try:
+                yield
+            finally:
+                system_call("setns", outside.fileno(), CLONE_NEWNET)
 
     def ctl(self, *words, interrupt_after_s=None):
         """Returns the exit code and the output. An interrupted command is killed, and has the code None."""
@@ -57,10 +79,10 @@ class Machine:
         with tempfile.TemporaryFile("w+", errors="replace") as output:
             try:
                 code = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, cwd=self.home,
-                                      timeout=interrupt_after_s or 3 * TIMEOUT_S, check=False).returncode
+                                      timeout=interrupt_after_s or 4 * TIMEOUT_S, check=False).returncode
             except subprocess.TimeoutExpired:
                 code = None
-                self.world.has_interrupted_down |= "down" in words
+                self.world.expects_restarts |= "down" in words
             output.seek(0)
             text = output.read()
         line = "%s$ torc-ctl %s" % (self.host, " ".join(map(str, words)))
@@ -77,18 +99,28 @@ class Machine:
         require(code == 0, "a procedure works", "torc-ctl %s: %s" % (" ".join(map(str, words)), text))
         return text
 
+    def down(self, *flags):
+        """While the replicas are not ready, `down` may wait or refuse."""
+        with self.world.lag(self) as is_lagging:
+            if is_lagging and self.ctl(*flags, "down")[0] == 0:
+                return
+        self.must(*flags, "down")
+
     def ports(self, kind):
         """Of the processes of this kind that run."""
         names = [name for name in running_in(self.folder) if name.startswith(kind)]
         return sorted(PROXY_PORT if name == "proxy" else int(name.split("-")[1]) for name in names)
 
+    def pid_of(self, server_port):
+        return running_in(self.folder)["server-%d" % server_port]
+
     def pids(self):
         """Of all processes in its network namespace, including the parent that `up` leaves."""
         namespace, found = os.readlink("/proc/%d/ns/net" % self.net.holder.pid), set()
-        for path in pathlib.Path("/proc").glob("[0-9]*"):
+        for pid in filter(str.isdigit, os.listdir("/proc")):
             with contextlib.suppress(OSError):
-                if os.readlink(path / "ns/net") == namespace:
-                    found.add(int(path.name))
+                if os.readlink("/proc/%s/ns/net" % pid) == namespace:
+                    found.add(int(pid))
         return found - {self.net.holder.pid}
 
     def programs(self):
@@ -117,36 +149,68 @@ class Machine:
 
     def close(self):
         self.crash()
-        shutil.copytree(self.disk, self.home / "last-state", ignore=shutil.ignore_patterns("filler"))
+        shutil.copytree(self.disk, self.home / "last-state", ignore=shutil.ignore_patterns("filler", "*.sock"))
         run("umount", "--lazy", self.disk)
+
+
+@functools.cache
+def local_connection_class(base, machine):
+    class LocalConnection(base):
+        def _connect(self):
+            with machine.entered():
+                return super()._connect()
+    return LocalConnection
 
 
 class World:
     """`settings` has the file's keys, except for the machines. write() copies the file and the passwords to all machines."""
 
-    def __init__(self, sandbox, shape, is_safe, is_cold, round_trip_ms):
+    def __init__(self, sandbox, sequence, keeps_going):
+        shape = sequence.shape
         self.sandbox, self.shape, self.began_s = sandbox, shape, time.monotonic()
-        self.is_cold, self.disk_mb = is_cold, COLD_DISK_MB if is_cold else DISK_MB
-        self.sites = Sites(Network(sandbox))
-        self.sites.shape(round_trip_ms=round_trip_ms)
-        self.certificates = Certificates(sandbox.folder / "certificates", "ec")
+        self.conditions, self.is_cold = sequence.conditions, sequence.is_cold
+        self.keeps_going, self.breaches = keeps_going, []
+        self.disk_mb = LARGE_DISK_MB if self.is_cold or self.has("full-cache") else DISK_MB
+        self.network = Network(sandbox)
+        self.sites = Sites(self.network) if shape == "two-sites" else None
+        if self.sites:
+            self.sites.shape(round_trip_ms=60 if sequence.seed % 5 == 0 else 6)
         self.machines = [Machine(self, site) for site in SHAPES[shape]]
-        self.passwords, self.used_passwords = ["first-password"], set()
+        self.passwords, self.used_passwords = [] if shape == "plain" else ["first-password"], set()
         self.next_address = 100
-        self.has_interrupted_down = False  # its servers may end only after the next `up`
+        self.expects_restarts = False  # a server was killed, or may end only after the next `up` because `down` was interrupted
+        self.may_shrink = False        # this step reduces capacity or safety
+        self.laggards = {}             # machine -> the pids of the replicas that have yet to lag in this step
+        self.burst_clients = {}
+        self.on_done = lambda: None    # runs when a command is done, and when all machines are ready
         self.messages = ""  # all that torc-ctl has printed in this step
         # Only the time until a failover differs from the defaults, because the tests share a busy machine.
-        self.settings = {"folder": "disk/torc", "password-file": "password", "shards": 2, "down-after-milliseconds": 2000,
+        self.settings = {"folder": "disk/torc", "shards": 2, "down-after-milliseconds": 2000,
                          "replicas": len(self.machines) - 1, "options": {}, "proxy-options": {}}
         if shape == "two-sites":
             self.settings["standby"] = "us"
-        if is_safe:
+        if shape == "plain":  # what `up` writes when it has no file
+            self.settings.update({"memory": "75%", "proxy-options": {"bind": "* -::*"}})
+        if sequence.is_safe:
             self.settings.update(acks=1, replicas=max(2, self.settings["replicas"]))
             self.settings["options"].update(appendonly="yes", appendfsync="always")
-        if is_cold:
+        if self.is_cold:
             self.settings["maxdisk"] = "1gb"
             self.settings["options"].update({"disk-spill-all": "yes", "disk-segment-bytes": "16384"})
-        self.write()
+
+    @functools.cached_property
+    def certificates(self):
+        return Certificates(self.sandbox.folder / "certificates", "ec")
+
+    def has(self, condition):
+        return condition in self.conditions
+
+    def expect(self, condition, promise, details):
+        """Like require(), for a promise after whose breach the sequence can go on."""
+        require(condition or self.keeps_going, promise, details)
+        if not condition:
+            self.breaches.append(Violation(promise, details))
+            self.note("BROKEN: %s" % self.breaches[-1])
 
     def note(self, text):
         with open(self.sandbox.folder / "transcript", "a", encoding="utf-8") as file:
@@ -154,7 +218,8 @@ class World:
 
     def write(self):
         machines = [{"host": m.host, "site": m.site} if self.shape == "two-sites" else m.host for m in self.machines]
-        text = yaml.safe_dump({"machines": machines, **self.settings}, default_flow_style=None)
+        password = {"password-file": "password"} if self.passwords else {}
+        text = yaml.safe_dump({"machines": machines, **password, **self.settings}, default_flow_style=None)
         self.used_passwords = self.used_passwords | set(self.passwords)
         self.note("the passwords are %s, and the file is:\n%s" % (self.passwords, text))
         for machine in self.machines:
@@ -172,7 +237,39 @@ class World:
 
     def change_address(self, machine):
         self.next_address += 1
-        self.sites.change_address(machine.net, self.next_address)
+        machine.is_on_loopback = False
+        if self.sites:
+            self.sites.change_address(machine.net, self.next_address)
+        else:
+            machine.net.change_address(self.next_address)
+
+    @contextlib.contextmanager
+    def lag(self, machine):
+        """Once in a step, the replicas on the other machines stand still for a while, and miss a burst of writes."""
+        pids = [pid for other, pids in self.laggards.items() if other is not machine for pid in pids]
+        self.laggards = {}
+        pids = set(pids) & {pid for other in self.machines for pid in running_in(other.folder).values()}
+        if not pids:
+            yield False
+            return
+        self.note("the replicas lag, except on " + machine.host)
+        timer = threading.Timer(LAG_S, machine.signal, [signal.SIGCONT, machine.signal(signal.SIGSTOP, pids)])
+        timer.start()
+        try:
+            with contextlib.suppress(redis.RedisError):  # with `acks`, there is no reply
+                burst = self.burst_clients[machine].pipeline(transaction=False)
+                for key in ("burst:%d" % i for i in range(12)):
+                    burst.set(key, bytes(SOCKET_BUFFER_BYTES)).delete(key)
+                burst.execute()
+            yield True
+        finally:
+            timer.join()
+
+    def plan_lag(self):
+        """Before the action, because an edit of the passwords or of TLS locks new clients out."""
+        self.burst_clients = {machine: self.client(machine, socket_timeout=0.5) for machine in self.machines}
+        self.laggards = {machine: [machine.pid_of(port) for port in machine.ports("server")
+                                   if self.client(machine, port).info("replication")["role"] == "slave"] for machine in self.machines}
 
     def on_all(self, *words, machines=None):
         """Runs torc-ctl on the machines at once, and returns the result of each."""
@@ -183,11 +280,18 @@ class World:
         """By default with the file's password and TLS."""
         if tls or (tls is None and "tls" in self.settings):
             options.update(self.certificates.client_options())
-        return redis.Redis((machine or self.machines[0]).host, port,
-                           **{"password": self.passwords[-1], "socket_timeout": 20, "decode_responses": True, **options})
+        machine, password = machine or self.machines[0], self.passwords[-1] if self.passwords else None
+        client = redis.Redis(machine.host, port, **{"password": password, "socket_timeout": 20, "decode_responses": True, **options})
+        if machine.is_on_loopback:
+            client.connection_pool.connection_class = local_connection_class(client.connection_pool.connection_class, machine)
+        return client
 
     def clients(self, kind, **options):
         return {"%s:%d" % (m.host, port): self.client(m, port, **options) for m in self.machines for port in m.ports(kind)}
+
+    def servers_per_machine(self):
+        """At most, according to the file."""
+        return math.ceil(self.settings["shards"] * (self.settings["replicas"] + 1) / len(self.machines))
 
     def record(self):
         return Record(self.machines[0].must("export"))
