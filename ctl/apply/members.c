@@ -3,7 +3,6 @@
 #include "common/metrics/info_text.h"
 #include "common/sites/zones.h"
 #include "ctl/apply/plan.h"
-#include "ctl/apply/successors.h"
 #include "ctl/core/differences.h"
 #include "ctl/core/identity.h"
 #include <stdio.h>

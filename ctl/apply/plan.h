@@ -146,6 +146,9 @@ bool process_fail(struct apply *a, const struct layout_process *p, const char *w
 void members_compare(struct apply *a);
 /* Waits until the members that stay work, in one group or with NULL in all. Returns false after ctl_error. */
 bool members_await(struct apply *a, const char *group);
+/* The sentinels refuse a successor whose limit is too low for the data. With --shrink, the leaving primary
+ * gets that limit first, so that the handover itself makes nothing worse. Returns false after ctl_error. */
+bool successors_fit(struct apply *a, const struct layout_process *primary);
 void sites_compare(struct apply *a);
 void passwords_compare(struct apply *a);
 /* After a comparison: if a restart has put new passwords in force, revokes the earlier ones in the record. */

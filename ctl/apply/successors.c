@@ -1,5 +1,5 @@
 /* Waits until the members that stay are ready to take over (common/health/takeover.h). */
-#include "ctl/apply/successors.h"
+#include "ctl/apply/plan.h"
 #include "ctl/core/takeover_wait.h"
 #include <stdio.h>
 
