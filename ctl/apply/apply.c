@@ -362,11 +362,20 @@ static bool still_matches(struct apply *a) {
     return ctl_error(a->c, "the deployment has changed meanwhile; repeat this command");
 }
 
+/* Otherwise the first change of the record would wait for its whole timeout. */
+static bool await_majority(struct apply *a) {
+    CTL_WAIT(w, &a->c->link, CTL_WAIT_BRIEF_MS) {
+        if (a->c->lacks_majority && !apply_reach_sentinels(a)) return false;
+        if (!a->c->lacks_majority) return true;
+    }
+    return ctl_error(a->c, "nothing was changed");
+}
+
 static int run(struct apply *a) {
     struct ctl *c = a->c;
     show_plan(a);
     capacity_warn_everywhere(&a->machine, &a->layout);
-    if (!is_allowed(a)) return 1;
+    if (!is_allowed(a) || !(c->dry_run || await_majority(a))) return 1;
     bool differs = a->step_count > 0;
     if (differs && !ctl_confirm(c)) return ctl_declined(c);
     if (c->dry_run) return ctl_done(c, "The deployment matches the file.");

@@ -105,7 +105,7 @@ static bool read_record(struct shards *s, struct layout *l) {
                 ? "%s"
                 : "no sentinel answers: %s. For a server without sentinels, give --server host:port",
             c->link.why);
-    if (l == &s->layout) ctl_pause_colocation(c); /* until the claims keep moves away */
+    if (l == &s->layout && !c->lacks_majority) ctl_pause_colocation(c); /* until the claims keep moves away */
     bool ok = view_fetch(&v, &c->link);
     if (v.is_no_sentinel)
         ctl_error(c, "-s names no Torc sentinel. For a server without sentinels, give --server host:port");
@@ -317,6 +317,9 @@ bool shards_refresh(struct shards *s) {
         if (!ctl_is_ok(&sh->link, ctl_command(&sh->link, "INFO", NULL))) return shard_error(s, sh);
         buf_clear(&sh->info);
         buf_append_slice(&sh->info, buf_slice(&sh->link.reply));
+        if (s->ctl->lacks_majority && info_text_is(buf_slice(&sh->info), "guard_lease", "expired"))
+            return ctl_error(s->ctl, "%s holds all commands, because its lease has expired",
+                             sh->place->address);
         if ((s->layout.version || s->count > 1) && !shard_is_primary(sh)) {
             s->transient = true;
             return ctl_error(s->ctl, "%s is no longer a primary", sh->place->address);
