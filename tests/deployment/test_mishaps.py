@@ -1,7 +1,10 @@
 """Typing errors, outdated files and other users' files do no harm to a deployment that `torc-ctl up` runs."""
 import hashlib
 import os
+import pathlib
+import shutil
 import subprocess
+import tempfile
 
 import pytest
 
@@ -119,6 +122,29 @@ def test_root_follows_no_link_out_of_another_users_folders(sandbox):
     assert (elsewhere / "torc.conf").stat().st_uid == 0
     os.chown(elsewhere, OTHER_USER, OTHER_USER)
     machine.up()
+
+
+@needs_root
+@pytest.mark.usefixtures("network")
+def test_up_as_root_in_a_users_folder_is_explained_to_both(sandbox):
+    home = pathlib.Path(tempfile.mkdtemp())  # the sandbox and the build may be closed to other users
+    sandbox.on_close(shutil.rmtree, home)
+    for name in "torc-ctl", "torc-server", "torc-sentinel", "torc-proxy":
+        shutil.copy(sandbox.program(name), home)
+    (home / "file").write_text("machines: [127.0.0.1]\nfolder: data\n")
+    os.chown(home, OTHER_USER, OTHER_USER)
+
+    def up_and_down(user):
+        return "".join(subprocess.run(["./torc-ctl", "-f", "file", *words], cwd=home, user=user, group=user, text=True, check=False,
+                                      stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout for words in (["up", "--detach"], ["down"]))
+
+    remedy = ["chown", "-R", str(OTHER_USER), str(home / "data")]
+    assert "Ready" in up_and_down(OTHER_USER)
+    assert " ".join(remedy) in up_and_down(0)
+    os.chown(next(home.rglob("*.incr.aof")), 0, 0)  # as a rewrite leaves it
+    assert " ".join(remedy) in up_and_down(OTHER_USER)
+    subprocess.run(remedy, check=True)
+    assert "Ready" in up_and_down(OTHER_USER)
 
 
 def test_a_file_without_the_password_does_not_match(sandbox):
