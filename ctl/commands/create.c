@@ -1,6 +1,7 @@
 /* `torc-ctl create`: makes groups of running servers. It contacts all sentinels, unlike most commands. */
 #include "ctl/commands/create.h"
 #include "common/base/mem.h"
+#include "common/health/safeguards.h"
 #include "common/metrics/info_text.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/create_layout.h"
@@ -224,6 +225,22 @@ static void show_differences(const struct ctl *c, const struct plan *plans, int 
     differences_report(c, &found);
 }
 
+/* Servers that were started by hand keep their configuration. The others were compared with this one. */
+static void warn_of_snapshots_alone(const struct ctl *c, const struct plan *first) {
+    const char *rest = first->members;
+    char at[ADDRESS_MAX];
+    struct ctl_link l;
+    ctl_server_link_init(c, &l);
+    if (ctl_next_item(&rest, at, sizeof(at)) && ctl_link_reach(&l, at, CTL_GIVE_UP_MS)) {
+        struct slice info = ctl_reply_bytes(ctl_command(&l, "INFO", NULL));
+        if (info_text_is(info, "aof_enabled", "0") &&
+            info_text_field(info, safeguard_specs[SAFEGUARD_SAVE].field).len)
+            ctl_say(c, "Note: with snapshots alone, a crash can lose saved data that has moved between "
+                       "shards. To prevent that, run 'torc-ctl config set appendonly yes' afterwards.\n");
+    }
+    ctl_link_deinit(&l);
+}
+
 static bool has_no_group(struct ctl *c) {
     struct view v;
     bool empty = view_fetch(&v, &c->link) && v.record.group_count == 0;
@@ -264,6 +281,7 @@ int ctl_create(struct ctl *c, int count, char **words) {
         for (int i = 0; i < count; i++)
             show_plan(c, &plans[i]);
         show_differences(c, plans, count);
+        if (plans->slots.len) warn_of_snapshots_alone(c, plans);
         code = ctl_confirm(c) ? make_groups(c, plans, count) : ctl_declined(c);
     }
     for (int i = 0; i < count; i++)

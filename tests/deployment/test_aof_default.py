@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from lib import wait_until
+from lib import Deployment, wait_until
 from lib.file_deployment import FileDeployment
 from lib.stops import have_ended, parent_of
 
@@ -100,3 +100,12 @@ def test_an_earlier_release_starts_with_the_latest_data(sandbox, request, releas
     machine.ctl("down")
     sandbox.build = current
     assert "Ready" in machine.up() and machine.client().get("key") == b"rolled back" and has_aof(machine)
+
+
+@pytest.mark.parametrize("options, warns", [((), True), (("--appendonly", "yes"), False), (("--save", ""), False)])
+def test_create_warns_of_shards_with_snapshots_alone(sandbox, options, warns):
+    deployment = Deployment(sandbox, {"a": 1, "b": 1}, sentinels=1, server_options=("--cluster-enabled", "yes", *options))
+    for node in deployment.servers + deployment.sentinels:
+        node.start()
+    said = deployment.order("--dry-run", "create", *(name + "=" + server.address for name, (server,) in deployment.groups.items()))
+    assert ("snapshots alone" in said) == warns
