@@ -1,6 +1,8 @@
 /* A deployment file may ask for no replicas, or for fewer than three sentinels. That is then a notice, so
- * that `check` and the alerts tell an outage from health. Sentinels take the numbers from the record, and
- * torc-ctl takes them from its file. */
+ * that `check` and the alerts tell an outage from health.
+ *
+ * SENTINEL HEALTH still calls it a problem, and its readers lower it. A rollback runs the older torc-ctl,
+ * which stops at any problem that it has not seen at its start. */
 #ifndef TORC_COMMON_HEALTH_REDUNDANCY_H
 #define TORC_COMMON_HEALTH_REDUNDANCY_H
 

@@ -5,6 +5,7 @@
 #include "common/backup/report.h"
 #include "common/base/mem.h"
 #include "common/base/printable.h"
+#include "common/health/redundancy.h"
 #include "common/health/single_server.h"
 #include "common/metrics/info_memory.h"
 #include "common/metrics/info_text.h"
@@ -281,6 +282,7 @@ static void add_findings(struct overview *o, const struct poller *p) {
                      text_of(o, slice_of(p->why)));
         findings_fix(&o->findings, "Start it, or ask another sentinel.");
     } else if (poller_reply(p, QUERY_HEALTH).len && findings_read(&found, poller_reply(p, QUERY_HEALTH))) {
+        redundancy_accept(redundancy_applied(&o->collector->record), &o->collector->record, &found);
         add_printable(o, &found);
     } else {
         o->unchecked = refusal_of(o, p, QUERY_HEALTH);

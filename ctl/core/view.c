@@ -4,6 +4,7 @@
 #include "ctl/core/view.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
+#include "common/health/redundancy.h"
 #include "common/metrics/info_text.h"
 #include "common/moves/colocation_status.h"
 #include "common/sites/standby.h"
@@ -186,6 +187,7 @@ bool view_check(struct view *v, struct ctl_link *l) {
         return true;
     }
     if (findings_read(&v->findings, buf_slice(reply))) {
+        redundancy_accept(redundancy_applied(&v->record), &v->record, &v->findings);
         view_complete_fixes(&v->findings);
         return view_observe(v, l);
     }

@@ -3,7 +3,6 @@
  *      command ─► probe the voters and the servers ─► all have answered, or WAIT_US passed ─► checks ─► reply */
 #include "sentinel/health/health.h"
 #include "common/base/mem.h"
-#include "common/health/redundancy.h"
 #include "common/sites/standby.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/control/controller.h"
@@ -85,7 +84,6 @@ static void reply(const struct health *h, const struct health_request *request, 
     struct findings found = {0};
     if (request->group[0] == '\0') {
         health_check_all(h, &found);
-        redundancy_accept(redundancy_applied(h->record), h->record, &found);
         findings_write(&found, w);
         findings_deinit(&found);
     } else if (g) {

@@ -43,8 +43,8 @@ def test_what_the_file_asks_for_is_a_notice_and_less_is_a_problem(sandbox):
     d, machine = start(sandbox)
     await_health(machine)
     assert machine.client().info("stats")["keyspace_misses"] == 0
-    of_sentinel = machine.client(d.settings["ports"]["sentinel"]).execute_command("SENTINEL", "HEALTH")
-    assert [kind for kind, _, text, _ in of_sentinel if b"no replica" in text or b"one sentinel" in text] == [b"notice"] * 3
+    shown = json.loads(machine.ctl("--json", "top").stdout)["findings"]
+    assert [f["kind"] for f in shown if "no replica" in f["text"] or "one sentinel" in f["text"]] == ["notice"] * 3
 
     d.settings.update(shards=3, replicas=1, sentinels=3)
     d.write()
