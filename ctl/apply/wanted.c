@@ -5,7 +5,6 @@
 #include "common/metrics/info_text.h"
 #include "ctl/apply/certificates.h"
 #include "ctl/apply/program.h"
-#include "ctl/deployment/aof_default.h"
 #include "ctl/deployment/includes.h"
 #include "ctl/deployment/label.h"
 #include "ctl/deployment/render.h"
@@ -70,7 +69,7 @@ static bool has_value(struct apply *a, const struct layout_process *p, const cha
 /* The default counts as a line of the file, which goes away in the step that turns saving off. */
 static void add_aof_default(struct apply *a, const struct layout_process *p, struct texts *names) {
     if (p->kind != PROCESS_SERVER || p->is_by_hand || texts_find(names, SLICE("appendonly"))) return;
-    bool applies = aof_default_applies(a->d, p);
+    bool applies = render_takes_aof_default(a->d, p);
     if (a->layout.has_aof_default) {
         if (applies || !has_value(a, p, "save", "")) add_name(names, "appendonly");
     } else if (applies && has_value(a, p, "appendonly", "no")) {

@@ -5,7 +5,7 @@
 #include "common/io/io_private_file.h"
 #include "ctl/deployment/existence.h"
 #include "ctl/deployment/history.h"
-#include "ctl/deployment/includes.h"
+#include "ctl/deployment/label.h"
 
 static bool has_marked_configuration(const struct machine *m) {
     struct processes list = machine_list_folders(m);
@@ -15,7 +15,7 @@ static bool has_marked_configuration(const struct machine *m) {
         struct buf text = {0};
         machine_process(m, list.all[i].kind, list.all[i].port, &local);
         io_private_file_read(m->ctl->link.io, local.folder, MACHINE_CONF_NAME, &text);
-        is_marked = strstr(buf_cstr(&text), "\n" AOF_DEFAULT_MARK " ");
+        is_marked = strstr(buf_cstr(&text), "\n" LABEL_AOF_DEFAULT " ");
         buf_deinit(&text);
     }
     mem_free(list.all);
@@ -36,18 +36,4 @@ bool aof_default_is_on(const struct machine *m, const struct record *r) {
         history.salt[0] ? history.has_aof_default : has_marked_configuration(m) || is_first_start(m, r);
     history_deinit(&history);
     return is_on;
-}
-
-bool aof_default_applies(const struct deployment *d, const struct layout_process *p) {
-    struct deployment_options all = {0};
-    struct buf folder = {0};
-    char name[RENDER_NAME_MAX];
-    render_name(PROCESS_SERVER, p->port, name);
-    buf_printf(&folder, "%s/%s", d->machines[p->machine].folder, name);
-    includes_expand(d, PROCESS_SERVER, buf_cstr(&folder), &all);
-    const char *save = deployment_options_find(&all, "save");
-    bool applies = deployment_options_find(&all, "appendonly") == NULL && (save == NULL || save[0]);
-    deployment_options_deinit(&all);
-    buf_deinit(&folder);
-    return applies;
 }

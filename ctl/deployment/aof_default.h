@@ -6,13 +6,7 @@
 
 #include "ctl/deployment/machine.h"
 
-/* In each configuration of a deployment that has the default, even if its file overrides that. */
-#define AOF_DEFAULT_MARK "#" AOF_DEFAULT_WORD
-#define AOF_DEFAULT_WORD "aof-default" /* in the history */
-
 /* Whether the deployment has the default. `r` is NULL or empty if no record is known. */
 bool aof_default_is_on(const struct machine *m, const struct record *r);
-/* Whether the file, with its included ones, leaves `appendonly` open and saving on for this server. */
-bool aof_default_applies(const struct deployment *d, const struct layout_process *p);
 
 #endif

@@ -6,7 +6,6 @@
 #include "common/metrics/info_text.h"
 #include "common/record/words.h"
 #include "ctl/deployment/access.h"
-#include "ctl/deployment/aof_default.h"
 #include "ctl/deployment/digests.h"
 #include <openssl/rand.h>
 #include <stdio.h>
@@ -126,7 +125,7 @@ static void parse(struct history *h, struct slice rest) {
             h->redundancy.sentinels = (unsigned)info_text_number(next_word(&rest));
         h->is_unfinished |= slice_is(word, "unfinished");
         h->moves |= slice_is(word, "moves");
-        h->has_aof_default |= slice_is(word, AOF_DEFAULT_WORD);
+        h->has_aof_default |= slice_is(word, "aof-default");
     }
     if (may_have_users(h) && h->users.count == 0) texts_add(&h->users, UNKNOWN_USERS, 0);
 }
@@ -295,7 +294,7 @@ static enum history_result store(struct ctl *c, struct history *h) {
                    h->options.items[i].bytes);
     if (h->is_unfinished) buf_append_str(&text, " unfinished");
     if (h->moves) buf_append_str(&text, " moves");
-    if (h->has_aof_default) buf_append_str(&text, " " AOF_DEFAULT_WORD);
+    if (h->has_aof_default) buf_append_str(&text, " aof-default");
     const struct buf *reply =
         ctl_command(&c->link, "SENTINEL", "APPLIED", buf_cstr(&h->text), buf_cstr(&text), NULL);
     buf_deinit(&text);

@@ -12,8 +12,9 @@
 
 #include "ctl/deployment/file.h"
 
-#define LABEL_FIRST_PORT "#first-port"      /* from which the processes of this kind were numbered */
-#define LABEL_FILE_PATH  "#deployment-file" /* from which the configuration was made */
+#define LABEL_FIRST_PORT  "#first-port"      /* from which the processes of this kind were numbered */
+#define LABEL_FILE_PATH   "#deployment-file" /* from which the configuration was made */
+#define LABEL_AOF_DEFAULT "#aof-default"     /* see aof_default.h; also if the file overrides the default */
 
 /* Appends the label of the marks, and of those options that have a line in the deployment file. */
 void label_print(const struct deployment_options *options, struct buf *out);

@@ -4,7 +4,6 @@
 #include "common/conf/conf_managed.h"
 #include "common/conf/conf_words.h"
 #include "common/io/io_stream.h"
-#include "ctl/deployment/aof_default.h"
 #include "ctl/deployment/includes.h"
 #include "ctl/deployment/label.h"
 #include <stdio.h>
@@ -116,6 +115,20 @@ static uint64_t share_of(const struct rendering *r, const struct layout *l, uint
     return least;
 }
 
+bool render_takes_aof_default(const struct deployment *d, const struct layout_process *p) {
+    struct deployment_options all = {0};
+    struct buf folder = {0};
+    char name[RENDER_NAME_MAX];
+    render_name(PROCESS_SERVER, p->port, name);
+    buf_printf(&folder, "%s/%s", d->machines[p->machine].folder, name);
+    includes_expand(d, PROCESS_SERVER, buf_cstr(&folder), &all);
+    const char *save = deployment_options_find(&all, "save");
+    bool applies = deployment_options_find(&all, "appendonly") == NULL && (save == NULL || save[0]);
+    deployment_options_deinit(&all);
+    buf_deinit(&folder);
+    return applies;
+}
+
 static void add_server_options(const struct rendering *r, const struct layout *l, uint64_t machine_bytes) {
     const struct deployment *d = r->d;
     uint64_t memory = d->memory_bytes ? d->memory_bytes : machine_bytes / 100 * d->memory_percent;
@@ -123,7 +136,7 @@ static void add_server_options(const struct rendering *r, const struct layout *l
     uint64_t maxdisk = share_of(r, l, d->maxdisk_bytes);
     add(r, "cluster-enabled", "yes");
     add(r, "sentinel-managed", "yes");
-    if (l->has_aof_default && aof_default_applies(d, r->p)) add(r, "appendonly", "yes");
+    if (l->has_aof_default && render_takes_aof_default(d, r->p)) add(r, "appendonly", "yes");
     add(r, "repl-diskless-sync-delay", "0");
     add(r, "replica-announce-ip", "%s", r->p->host);
     add_if(r, "availability-zone", r->machine->zone);
@@ -208,7 +221,7 @@ void render_options(const struct deployment *d, const struct layout *l, const st
     add_listeners(&r);
     add_if(&r, "site", r.machine->site);
     add_accepted_passwords(&r);
-    if (l->has_aof_default) add(&r, AOF_DEFAULT_MARK, "yes");
+    if (l->has_aof_default) add(&r, LABEL_AOF_DEFAULT, "yes");
     if (p->kind == PROCESS_SERVER) add_server_options(&r, l, memory_bytes);
     if (p->kind == PROCESS_SENTINEL) add_sentinel_options(&r, l);
     if (p->kind == PROCESS_PROXY) add_proxy_options(&r, l);

@@ -10,6 +10,8 @@
 void render_name(enum process_kind kind, unsigned port, char out[RENDER_NAME_MAX]);
 /* What each server of this machine gets of the machine's bytes. */
 uint64_t render_share(const struct layout *l, int machine, uint64_t bytes);
+/* Whether the file, with its included ones, leaves `appendonly` open and saving on for this server. */
+bool render_takes_aof_default(const struct deployment *d, const struct layout_process *p);
 /* Appends the options of `p`, which is on a machine of the file. Those of the file come last, and win.
  * `memory_bytes` is that machine's memory, for a file that gives `memory` as a share; 0 leaves out the
  * maxmemory that would follow from it. */
