@@ -9,10 +9,6 @@
 #include "common/health/findings.h"
 #include "common/record/record.h"
 
-/* How the two findings end. Sentinels of all releases use these words. */
-#define REDUNDANCY_NO_REPLICA    "if its primary fails, no failover is possible."
-#define REDUNDANCY_FEW_SENTINELS "At least three are needed to tolerate the loss of one."
-
 struct redundancy {
     unsigned replicas;  /* of each group */
     unsigned sentinels; /* 0: neither number is known */
@@ -20,7 +16,7 @@ struct redundancy {
 
 /* Of the file that was applied last. Releases up to 0.4.0 do not note it. */
 struct redundancy redundancy_applied(const struct record *r);
-/* Turns the two findings into notices where the deployment has what is wanted. */
+/* Turns those findings into notices where the deployment has what is wanted. */
 void redundancy_accept(struct redundancy wanted, const struct record *r, struct findings *found);
 
 #endif

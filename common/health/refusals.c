@@ -2,8 +2,8 @@
 #include "common/health/refusals.h"
 #include "common/metrics/info_memory.h"
 #include "common/metrics/info_text.h"
+#include "common/protocol/errors.h"
 
-#define IS_FULL        "has reached maxmemory, and refuses writes."
 #define SHORT_PAUSE_MS 5000 /* a switchover's pause is shorter, and clients do best to wait for its end */
 
 static bool can_evict(struct slice info) {
@@ -41,7 +41,7 @@ static bool is_at_maxclients(struct slice info) {
 }
 
 bool refusals_says_full(const struct finding *f) {
-    return f->kind == FINDING_NOT_SERVING && strstr(f->text, IS_FULL);
+    return f->kind == FINDING_NOT_SERVING && error_is(slice_of(f->text), ERROR_FOUND_FULL);
 }
 
 void refusals_find(struct slice info, const char *title, const char *group, struct findings *out) {
@@ -52,7 +52,7 @@ void refusals_find_as_primary(struct slice info, const char *title, const char *
     const char *option = info_text_is(info, "role", "master") ? unmet_option(info) : NULL;
     int64_t pause_ms = info_text_int(info, "paused_timeout_milliseconds");
     if (is_full(info)) {
-        findings_add(out, FINDING_NOT_SERVING, group, "%s " IS_FULL, title);
+        findings_add(out, FINDING_NOT_SERVING, group, "%s has reached maxmemory, and refuses writes.", title);
         findings_fix(out, "Delete keys, raise maxmemory, or set a maxmemory-policy that can evict its keys.");
         if (info_text_is(info, "disk_status", "failing"))
             findings_fix(out, "Repair its disk, or raise maxmemory. Nothing is evicted while a disk fails.");

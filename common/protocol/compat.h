@@ -57,6 +57,10 @@
     X(HISTORY_CHANGED, "*has changed meanwhile*")                    /* sentinel/record/changes.c */ \
     X(AT_STANDBY, "*is at the standby site*")                        /* sentinel/control/membership.c */ \
     X(GROUP_NOT_READY, "*at the moment*", "*to follow the primary*") /* sentinel/control/standby.c */ \
+    /* --- findings of SENTINEL HEALTH --- */ \
+    X(FOUND_NO_REPLICA, "*if its primary fails, no failover is possible.") /* sentinel/health/servers.c */ \
+    X(FOUND_FEW_SENTINELS, "*At least three are needed*")            /* sentinel/health/voters.c */ \
+    X(FOUND_FULL, "*has reached maxmemory, and refuses writes.")     /* common/health/refusals.c */ \
     /* --- reasons in the reports of servers, and in the record's plan --- */ \
     X(OPERATION_RUNNING, "* is running*")                            /* server/migration/migration.c */ \
     X(PIN_FETCHING, "fetches the keys")                              /* common/record/pin_change.h */ \

@@ -1,7 +1,6 @@
 /* Checks that a group's primary serves clients, and that enough replicas could take over. A server about
  * which nothing is known counts as failed. */
 #include "common/base/num.h"
-#include "common/health/redundancy.h"
 #include "common/health/refusals.h"
 #include "common/resp/resp_reply.h"
 #include "common/sites/zones.h"
@@ -431,8 +430,8 @@ void check_replicas(const struct health *h, const struct record_group *g, struct
         }
     }
     if (working == 0) {
-        findings_add(out, FINDING_NO_FAILOVER, g->name, "%s has no replica%s: " REDUNDANCY_NO_REPLICA,
-                     g->name,
+        findings_add(out, FINDING_NO_FAILOVER, g->name,
+                     "%s has no replica%s: if its primary fails, no failover is possible.", g->name,
                      record_active_replicas(g) ? " that works"
                      : g->member_count > 1     ? " at the main site"
                                                : "");

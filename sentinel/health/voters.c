@@ -1,5 +1,4 @@
 /* Checks that enough sentinels can vote, by the latest probe round (sentinel/control/probe.c). */
-#include "common/health/redundancy.h"
 #include "common/sites/standby.h"
 #include "sentinel/control/controller.h"
 #include "sentinel/health/health.h"
@@ -94,7 +93,8 @@ void check_voters(const struct health *h, struct findings *out) {
         findings_fix_with_file(out, "Run 'torc-ctl up' on the machines of the others. If they are "
                                     "permanently lost, run 'torc-ctl recover'.");
     } else if (r->sentinel_count < 3) {
-        findings_add(out, FINDING_PROBLEM, NULL, "There %s. " REDUNDANCY_FEW_SENTINELS,
+        findings_add(out, FINDING_PROBLEM, NULL,
+                     "There %s. At least three are needed to tolerate the loss of one.",
                      r->sentinel_count == 1 ? "is only one sentinel" : "are only two sentinels");
         findings_fix(
             out,
