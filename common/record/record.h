@@ -76,8 +76,8 @@
 
 /* Settings that the sentinels maintain themselves. */
 #define RECORD_PROMISED "promised-replicas" /* the fewest replicas that the primary promises for a write */
-/* "<epoch> <offset> crash|forced": that epoch began at that offset, without proof that its primary had every
- * acknowledged write. */
+/* "<epoch> <offset> crash|forced|timeout": that epoch began at that offset, without proof that its primary
+ * had every acknowledged write. */
 #define RECORD_POSSIBLE_LOSS "possible-loss"
 /* The version that gave the group its first replica, until the primary is known to have that version. */
 #define RECORD_FIRST_REPLICA "first-replica-version"
