@@ -66,6 +66,8 @@ class Machine:
         if self.folder.exists():
             self.file.write_text(yaml.safe_dump({"machines": [self.host], "folder": "data", "options": {"protected-mode": "no"}}))
             done = self.ctl("down", "--force", check=False)
+            if done.returncode == 2:  # releases up to 0.4.0 have no --force
+                done = self.ctl("down", check=False)
             for pid in self.pids().values():
                 os.kill(pid, signal.SIGKILL)
             assert done.returncode == 0, done.stdout
