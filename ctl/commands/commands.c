@@ -144,7 +144,7 @@ const struct ctl_command ctl_commands[] = {
      "  [--force]\taccept the problems that check shows, and downtime of a group that lacks replicas\n"
      "  [--shrink]\taccept an edited configuration that protects the data less\n"
      "  [--by-hand]\tsay when to restart a process that cannot restart itself, and wait for that\n"
-     "  [--timeout seconds]\thow long each step may take; the default is 600\n"},
+     "  [--timeout seconds]\thow long a step may stall; the default is 600\n"},
     {"locate", ctl_locate, 0, -1, 0,
      "locate [host:port …]\trecord the new addresses of the sentinels of -s and of these servers\n"},
     {"recover", ctl_recover, 0, -1, 0,
