@@ -18,9 +18,11 @@ from .load import KEYS, Load
 from .world import World
 
 WEIGHTS = {"stop": 3, "edit": 6, "mistake": 2, "address": 2, "crash": 2, "outage": 1, "fault": 3, "site": 5, "command": 3, "transfer": 1}
-LENGTH = 4
-SHAPE_OF_SEED = ("plain", "three-machines", "two-sites", "one-machine", "three-machines", "two-sites")
-SETUPS = 12  # so many seeds in a row have each shape with each of its settings
+LENGTH = 3
+# Two sites cost as much CPU time as five plain deployments, so they are the rarest shape. The second row is cold.
+SHAPE_OF_SEED = ("plain", "three-machines", "two-sites", "one-machine", "three-machines", "plain",
+                 "plain", "three-machines", "one-machine", "one-machine", "three-machines", "two-sites")
+SETUPS = len(SHAPE_OF_SEED)
 CONDITION_CHANCE = 0.3
 MEETING_CHANCE = 0.35  # that a step is drawn from the actions that meet one of the conditions
 
@@ -34,7 +36,7 @@ class Sequence:
 
     @property
     def shape(self):
-        return SHAPE_OF_SEED[self.seed % len(SHAPE_OF_SEED)]
+        return SHAPE_OF_SEED[self.seed % SETUPS]
 
     @property
     def is_safe(self):

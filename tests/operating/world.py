@@ -180,7 +180,7 @@ class World:
         self.next_address = 100
         self.expects_restarts = False  # a server was killed, or may end only after the next `up` because `down` was interrupted
         self.may_shrink = False        # this step reduces capacity or safety
-        self.laggards = {}             # machine -> the pids of the replicas that have yet to lag in this step
+        self.laggards = []             # the machine and a client of each server, until the replicas have lagged in this step
         self.burst_clients = {}
         self.on_done = lambda: None    # runs when a command is done, and when all machines are ready
         self.messages = ""  # all that torc-ctl has printed in this step
@@ -192,7 +192,8 @@ class World:
         if shape == "plain":  # what `up` writes when it has no file
             self.settings.update({"memory": "75%", "proxy-options": {"bind": "* -::*"}})
         if sequence.is_safe:
-            self.settings.update(acks=1, replicas=max(2, self.settings["replicas"]))
+            if shape != "plain":
+                self.settings.update(acks=1, replicas=max(2, self.settings["replicas"]))
             self.settings["options"].update(appendonly="yes", appendfsync="always")
         if self.is_cold:
             self.settings["maxdisk"] = "1gb"
@@ -246,9 +247,12 @@ class World:
     @contextlib.contextmanager
     def lag(self, machine):
         """Once in a step, the replicas on the other machines stand still for a while, and miss a burst of writes."""
-        pids = [pid for other, pids in self.laggards.items() if other is not machine for pid in pids]
-        self.laggards = {}
-        pids = set(pids) & {pid for other in self.machines for pid in running_in(other.folder).values()}
+        pids = []
+        while self.laggards:
+            other, client = self.laggards.pop()
+            with contextlib.suppress(redis.RedisError):
+                if other is not machine and (info := client.info())["role"] == "slave":
+                    pids.append(info["process_id"])
         if not pids:
             yield False
             return
@@ -268,8 +272,8 @@ class World:
     def plan_lag(self):
         """Before the action, because an edit of the passwords or of TLS locks new clients out."""
         self.burst_clients = {machine: self.client(machine, socket_timeout=0.5) for machine in self.machines}
-        self.laggards = {machine: [machine.pid_of(port) for port in machine.ports("server")
-                                   if self.client(machine, port).info("replication")["role"] == "slave"] for machine in self.machines}
+        self.laggards = [(machine, self.client(machine, port, socket_timeout=1))
+                         for machine in self.machines for port in machine.ports("server")]
 
     def on_all(self, *words, machines=None):
         """Runs torc-ctl on the machines at once, and returns the result of each."""
