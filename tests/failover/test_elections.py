@@ -31,6 +31,7 @@ def lose_a_write(deployment, value):
     wait_until_following(deployment)
     old, (replica,) = deployment.primary(), deployment.replicas()
     assert old.client().pipeline(transaction=False).set("shared", 1).execute_command("WAITAOF", 0, 1, 0).execute()[1][1] == 1
+    deployment.sentinel().execute_command("SENTINEL", "SET", GROUP, "failover-timeout", 3000)  # the wait for newer files
     replica.kill()  # after an orderly stop, it would wait for the primary
     old.client().set("only-here", value)
     old.pause()
