@@ -372,6 +372,7 @@ static void begin_task(struct persist *p) {
     conf.folder = *p->folder;
     conf.name = p->conf.dbfilename;
     conf.known = &p->known;
+    if (p->origin.journaled) conf.increment_path = *p->increment_path;
     p->snapshot_takes_lock = p->lock.io == NULL;
     if (p->snapshot_takes_lock) conf.lock_holder = buf_cstr(&p->locks.self);
     if (p->task == PERSIST_BGSAVE) log_notice(p->log, "Background saving started");

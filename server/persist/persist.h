@@ -133,7 +133,8 @@ struct persist {
     void (*tell_point)(void *stream, struct stream_point *point);
     void (*key_expired)(void *stream, const struct stream_point *point, int db_index, struct slice key);
     void *stream;
-    struct stream_point loaded; /* what the file at the start said of it */
+    char *const *increment_path; /* borrowed: the append-only file's, while `origin.journaled` */
+    struct stream_point loaded;  /* what the file at the start said of it */
 };
 
 /* Declares the options, before loading. `p` is borrowed, zero-initialised, and outlives the conf. */

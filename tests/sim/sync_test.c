@@ -229,6 +229,23 @@ static void a_failing_disk_keeps_the_old_files_until_it_recovers(void **state) {
     }
 }
 
+static void a_save_also_syncs_the_append_only_file(void **state) {
+    files = WITH_AOF;
+    kind = BESIDE_OLD_DATA;
+    begin();
+    RUN_UNTIL(has_ended());
+    set_primary(NULL);
+    run(&replica, "CONFIG SET appendfsync no");
+    fill(&replica, 2 * NEW_KEYS);
+    RUN_UNTIL(journal_unwritten(&replica.server->aof.journal) == 0);
+    run(&replica, "BGSAVE");
+    RUN_UNTIL(replica.server->keyspace.dirty == 0);
+    machine_stop(&replica, END_POWER);
+    start_replica(3, NULL);
+    assert_int_equal(keys(), 2 * NEW_KEYS);
+    end();
+}
+
 static void check_steps(enum old_data from, const struct old_data_facts *f) {
     enum old_data at = from;
     for (int steps = 0; old_data_step(at, f) != at; steps++) {
@@ -267,6 +284,7 @@ int main(void) {
         cmocka_unit_test(a_power_cut_leaves_the_old_data_or_the_new),
         cmocka_unit_test(a_replica_can_take_over_at_each_step),
         cmocka_unit_test(a_failing_disk_keeps_the_old_files_until_it_recovers),
+        cmocka_unit_test(a_save_also_syncs_the_append_only_file),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -283,6 +283,7 @@ static struct exec_verdict gate_check(void *owner, struct call *call) {
 void aof_init(struct aof *a, const struct aof_parts *parts) {
     a->parts = *parts;
     a->fd = -1;
+    parts->persist->increment_path = &a->watch.path;
     a->stats = (struct aof_stats){.last_rewrite_ok = true, .last_write_ok = true, .last_rewrite_s = -1};
     a->events = (struct journal_events){.owner = a,
                                         .moved = on_moved,

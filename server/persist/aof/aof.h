@@ -74,8 +74,8 @@ struct aof_stats {
 
 /* The increment that is written, as it was when it was opened. */
 struct aof_watch {
-    char *path; /* owned; NULL: nothing is looked at */
-    struct io_file_id file;
+    char *path;                /* owned; of the increment, or NULL */
+    struct io_file_id file;    /* not plain: nothing is looked at */
     char head[AOF_HEAD_BYTES]; /* its first bytes */
     size_t head_len;
     int64_t least; /* bytes that it had when they were looked at */

@@ -20,7 +20,7 @@ void aof_watch_begin(struct aof *a, const char *path) {
     struct aof_watch *w = &a->watch;
     struct io *io = a->parts.io;
     aof_watch_end(a);
-    if (io_disk_is_remote(io, path) || io_disk_identify(io, path, &w->file) < 0) return;
+    if (!io_disk_is_remote(io, path)) io_disk_identify(io, path, &w->file);
     w->path = mem_strdup(path);
     w->looked_us = io_now_us(io);
 }
@@ -78,7 +78,7 @@ bool aof_in_place(void *aof) {
     struct aof *a = aof;
     struct aof_watch *w = &a->watch;
     int64_t now_us = io_now_us(a->parts.io);
-    if (w->path == NULL || !a->published) return true;
+    if (!w->file.plain || !a->published) return true;
     if (!increment_is_intact(a)) return false;
     /* A rewrite or the deletion of history stores manifests itself, so the one on disk may differ from
      * ours. */

@@ -640,6 +640,7 @@ static struct snapshot *create(const struct snapshot_conf *conf, void (*done)(vo
     s->file.makes_folder = conf->aof_base;
     s->file.lock_holder = conf->lock_holder;
     s->file.log = conf->log;
+    if (conf->increment_path) s->file.increment_path = mem_strdup(conf->increment_path);
     s->file.origin = conf->origin;
     s->file.keeps_others = conf->known;
     if (conf->known) s->file.known = *conf->known;

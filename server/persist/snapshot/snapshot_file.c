@@ -50,6 +50,7 @@ void snapshot_file_deinit(struct snapshot_file *f) {
     mem_free(f->folder);
     mem_free(f->temp);
     mem_free(f->path);
+    mem_free(f->increment_path);
 }
 
 static bool failed(struct snapshot_file *f, const char *what, int error) {
@@ -154,6 +155,15 @@ static void remove_if_abandoned(void *owner, const char *name) {
     mem_free(path);
 }
 
+/* A start prefers the append-only file, so what was saved must survive a power cut there too. After an error,
+ * the journal's own sync fails as well, and reports it. */
+static void sync_increment(struct io *io, const char *path) {
+    int fd = io_disk_open(io, path, O_RDONLY, 0);
+    if (fd < 0) return;
+    io_disk_sync(io, fd, true);
+    io_disk_close(io, fd);
+}
+
 void snapshot_file_commit(struct snapshot_file *f) {
     if (f->error[0] || !is_open(f)) return;
     uint64_t crc = f->checksum ? f->crc : 0;
@@ -163,6 +173,7 @@ void snapshot_file_commit(struct snapshot_file *f) {
     int closed = io_disk_close(f->io, f->fd);
     f->fd = -1;
     if (failed(f, "Write error saving DB on disk", closed)) return;
+    if (f->increment_path) sync_increment(f->io, f->increment_path);
     if (!keep_other(f)) return;
     if (strcmp(f->temp, f->path) != 0 && failed(f, "Error moving temp DB file to the final destination",
                                                 io_disk_rename(f->io, f->temp, f->path)))

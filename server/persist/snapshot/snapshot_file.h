@@ -13,6 +13,7 @@
 struct snapshot_file {
     struct io *io;              /* borrowed */
     char *folder, *temp, *path; /* owned; paths are whole */
+    char *increment_path;       /* owned, or NULL; see snapshot_conf */
     int fd;                     /* -1: not open yet */
     int64_t written, synced;
     uint64_t crc;
