@@ -37,8 +37,7 @@ struct txn_table {
     struct link lists[TXN_RECORD_KINDS];
     struct map ids[TXN_RECORD_KINDS];
     struct map locked_keys;
-    uint64_t releases;  /* of locks, so far */
-    bool was_journaled; /* this process has written or replayed a record */
+    uint64_t releases; /* of locks, so far */
     /* Borrowed; NULL: none. A slot move waits for the locks in these slots, so no further one is granted. */
     const struct slot_set *closed_slots;
     bool commits_closed; /* the group is giving away its last slots, so it coordinates nothing further */
