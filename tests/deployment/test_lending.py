@@ -176,7 +176,7 @@ def test_a_rollback_waits_until_no_memory_is_borrowed(sandbox, released):
     said = machine.ctl("--yes", "upgrade", "--force", check=False).stdout
     assert "nothing was restarted" in said, said
     del d.settings["memory"]
-    edit(d, options={**d.settings["options"], "maxmemory": re.search(r"maxmemory of (\d+mb)", said)[1]})
+    edit(d, options={**d.settings["options"], "appendonly": "yes", "maxmemory": re.search(r"maxmemory of (\d+mb)", said)[1]})
     machine.ctl("--yes", "apply")
     machine.ctl("--yes", "upgrade", "--force")
     assert machine.client().zcard("b") == members
