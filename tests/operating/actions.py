@@ -392,14 +392,17 @@ def survives_a_machine(world):
 
 
 def save_and_write(step):
-    """Only the primaries save."""
+    """Leaves the primaries with newer snapshots than their replicas, and with writes that no snapshot has."""
+    step.save_everywhere()
+    step.load.write(step.world.client(), 8)
+    step.earlier = set(step.load.acknowledged)
     step.await_copies()
     save(step.world.client())
     step.load.write(step.world.client(), 24)
 
 
 def account_for_crash(step):
-    """The writes of earlier steps are saved, and must stay with any settings."""
+    """The earlier writes are saved, and must stay with any settings."""
     step.is_orderly = False
     for settings in (step.old_settings, step.world.settings):
         options = settings["options"]
