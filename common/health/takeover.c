@@ -1,6 +1,5 @@
 /* See takeover.h. The server's side is server/observe/info/metrics_port.c. */
 #include "common/health/takeover.h"
-#include "common/base/crc.h"
 #include "common/base/num.h"
 #include "common/metrics/info_memory.h"
 #include <stdio.h>
@@ -68,17 +67,36 @@ static enum takeover_obstacle read_obstacle(struct slice info) {
     return o;
 }
 
+/* The sum grows within each phase of the work. A replica that only stores its sync still gets pings and
+ * writes, so its offset does not count then. */
+static uint64_t sum_counters(struct slice info, enum takeover_obstacle o) {
+    static const char *const names[] = {"loading_loaded_bytes", "loading_loaded_keys",
+                                        "master_sync_read_bytes", "master_sync_work_done"};
+    uint64_t sum = o;
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
+        sum += (uint64_t)size_field(info, names[i]);
+    if (o != TAKEOVER_SYNC) return sum;
+    bool applies =
+        size_field(info, "replica_full_sync_buffer_size") || !info_text_has(info, "master_sync_work_done");
+    return sum + (uint64_t)size_field(info, applies ? "slave_repl_offset" : "current_save_keys_processed");
+}
+
+/* "40.25" gives 4025. */
+static uint64_t hundredths(struct slice percent) {
+    uint64_t n = 0;
+    for (size_t i = 0; i < percent.len; i++)
+        if (percent.ptr[i] != '.') n = n * 10 + (uint64_t)(percent.ptr[i] - '0');
+    return n;
+}
+
 /* A streamed full sync has no known size, and so no percentage. */
 static void read_progress(struct takeover *t, struct slice info) {
     struct slice percent = info_text_field(info, obstacles[t->obstacle].percent_field);
     int64_t loaded = size_field(info, "loading_loaded_bytes"),
             received = size_field(info, "master_sync_read_bytes");
-    const int64_t counters[] = {t->obstacle, loaded, received, size_field(info, "loading_loaded_keys"),
-                                t->obstacle == TAKEOVER_SYNC ? size_field(info, "slave_repl_offset") : 0};
     size_t len = strlen(t->text);
-    t->progress = crc64(0, counters, sizeof(counters));
+    t->progress = sum_counters(info, t->obstacle) + hundredths(percent);
     if (percent.len && !slice_is(percent, "0.00")) {
-        t->progress = crc64(t->progress, percent.ptr, percent.len);
         snprintf(t->text + len, sizeof(t->text) - len, " (%.*s %% done)", slice_shown(percent), percent.ptr);
     } else if (loaded || received) {
         snprintf(t->text + len, sizeof(t->text) - len, " (%.1f MB so far)",

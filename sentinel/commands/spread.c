@@ -1,7 +1,8 @@
 /* The sentinel's part of `torc-ctl spread`.
  *
- *      SENTINEL SPREAD               what prevents a better plan, or ""; then the id of each member to
- * promote SENTINEL SPREAD <member id>   begins the handover to that member */
+ *      SENTINEL SPREAD               what prevents a better plan, or ""; then the ids to promote
+ *      SENTINEL SPREAD <member id>   begins the handover to that member
+ */
 #include "sentinel/commands/commands.h"
 #include "sentinel/health/health.h"
 #include "sentinel/health/spread_plan.h"

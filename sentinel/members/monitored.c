@@ -147,6 +147,14 @@ void monitored_tick(struct monitored *mon) {
 
 /* --- observations of servers --- */
 
+static bool is_last_choice(const struct server *s) {
+    const struct takeover *t = &s->info.takeover;
+    const struct server *primary =
+        t->obstacle == TAKEOVER_MEMORY ? monitored_primary(s->watch->owner, s->group) : NULL;
+    return s->info.values_at_risk ||
+           takeover_is_only_in_info(primary ? takeover_from(t, &primary->info.takeover) : t->obstacle);
+}
+
 static struct observed_state observe(const struct server *s) {
     bool guarded = s->kind == SERVER_TORC;
     enum member_state follows = s->info.syncs ? MEMBER_JOINING : MEMBER_FOLLOWING;
@@ -160,8 +168,7 @@ static struct observed_state observe(const struct server *s) {
                                       .disk_fails = s->disk_fails,
                                       .priority = s->disk_fails ? 0 : (unsigned)s->info.priority,
                                       .primary_port = s->info.primary.port};
-    if (observed.priority && (takeover_is_only_in_info(s->info.takeover.obstacle) || s->info.values_at_risk))
-        observed.priority |= PRIORITY_LAST;
+    if (observed.priority && is_last_choice(s)) observed.priority |= PRIORITY_LAST;
     memcpy(observed.run, s->info.run_id, sizeof(observed.run));
     if (s->beat_us) {
         observed.state = member_state_parse(s->beat.state);

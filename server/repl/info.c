@@ -1,6 +1,8 @@
 /* The replication fields of INFO, and the ROLE command. Names and formats are those of Redis, where
  * offsets of the backlog count from 1. */
+#include "server/persist/aof/aof_rewrite.h"
 #include "server/repl/repl.h"
+#include "server/repl/replica/merge_work.h"
 
 #define LINE(...) buf_printf(out, __VA_ARGS__)
 
@@ -17,6 +19,12 @@ static void write_sync_progress(const struct repl *r, struct buf *out) {
          total, read, left);
     LINE("master_sync_perc:%.2f\r\nmaster_sync_last_io_seconds_ago:%lld\r\n",
          total ? (double)read * 100 / (double)total : 0.0, seconds_since(r, u->heard_us));
+}
+
+static unsigned long long sync_work_done(const struct uplink *u) {
+    if (uplink_is_storing(u) && u->parts.aof->rewrite) return aof_rewrite_work_done(u->parts.aof->rewrite);
+    return (u->transfer.receiver ? rdb_receiver_keys(u->transfer.receiver) : 0) +
+           (u->merge ? merge_work_done(u->merge) : 0);
 }
 
 static void write_uplink(const struct repl *r, struct buf *out) {
@@ -36,6 +44,7 @@ static void write_uplink(const struct repl *r, struct buf *out) {
          (unsigned long long)(u->state == UPLINK_UP ? uplink_received_offset(u) : r->stream.backlog.end),
          (unsigned long long)r->stream.applied);
     if (syncs) write_sync_progress(r, out);
+    if (syncs || u->merge) LINE("master_sync_work_done:%llu\r\n", sync_work_done(u));
     if (!up) LINE("master_link_down_since_seconds:%lld\r\n", seconds_since(r, u->down_since_us));
     if (up)
         LINE("master_link_up_since_seconds:%lld\r\nmaster_client_io_thread:0\r\n",

@@ -49,10 +49,12 @@ static enum takeover_obstacle find_takeover_obstacle(const struct metrics_port *
     bool has_role = why_role_is_unproved(port->guard) == NULL;
     if (!*port->loaded || sys->persist->loading) return TAKEOVER_LOADING;
     if (*port->builds_indexes) return TAKEOVER_INDEXES;
-    if (link == UPLINK_LOADING || (link == UPLINK_UP && !has_role)) return TAKEOVER_SYNC;
-    if (link == UPLINK_NONE && has_role) return TAKEOVER_READY;
-    if (link != UPLINK_UP) return TAKEOVER_LINK;
+    if (link == UPLINK_PSYNC || link == UPLINK_LOADING || (link == UPLINK_UP && !has_role))
+        return TAKEOVER_SYNC;
+    bool is_primary = link == UPLINK_NONE && has_role;
+    if (!is_primary && link != UPLINK_UP) return TAKEOVER_LINK;
     if (!repl_sync_is_stored(sys->repl)) return TAKEOVER_FILES;
+    if (is_primary) return TAKEOVER_READY;
     int64_t used = ks->account->used - (int64_t)evict_uncounted_bytes(ks);
     return takeover_limit_holds((int64_t)evict_limit(ks), used) ? TAKEOVER_READY : TAKEOVER_MEMORY;
 }

@@ -43,6 +43,10 @@ struct aof_base_file {
 
 static void go_on(struct aof_base_file *b);
 
+int64_t aof_base_written_bytes(const struct aof_base_file *b) {
+    return b->size;
+}
+
 /* --- the disk --- */
 
 static void fail(struct aof_base_file *b, int error) {

@@ -33,5 +33,6 @@ struct aof_base_file *aof_base_begin(const struct aof_base_conf *conf,
                                      void (*done)(void *owner, const char *error), void *owner);
 /* Ends it without a file; `done` comes when all is cleaned up. */
 void aof_base_abort(struct aof_base_file *b, const char *reason);
+int64_t aof_base_written_bytes(const struct aof_base_file *b);
 
 #endif

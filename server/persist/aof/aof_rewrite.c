@@ -16,6 +16,7 @@
  * base may be all the help there is. So it is made beside the tries to go on in the old file. Whatever
  * succeeds first counts: the old file, and the rewrite begins anew, in the usual way; or the base, and what
  * was appended since T0 goes into an increment that comes with it. */
+#include "server/persist/aof/aof_rewrite.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/keyspace/state/registry.h"
@@ -55,6 +56,12 @@ struct aof_rewrite {
 };
 
 static void end_if_possible(struct aof_rewrite *w);
+
+uint64_t aof_rewrite_work_done(const struct aof_rewrite *w) {
+    size_t total;
+    if (w->snapshot) return snapshot_keys(w->snapshot, &total);
+    return w->commands ? (uint64_t)aof_base_written_bytes(w->commands) : 0;
+}
 
 static void abort_base(struct aof_rewrite *w, const char *reason) {
     if (w->snapshot) snapshot_abort(w->snapshot, reason);

@@ -14,6 +14,7 @@
 #include "common/io/io.h"
 #include "common/protocol/hash_tree.h"
 #include "server/keyspace/request/keys.h"
+#include "server/repl/replica/merge_work.h"
 #include "server/repl/verify/digester.h"
 
 #define LEAVES_AT_ONCE 16384
@@ -32,6 +33,7 @@ struct merge {
     struct buf selected;   /* a set of leaves */
     uint64_t unexplained; /* the primary's sum of the keys that it left out, minus those that are kept here */
     size_t keys_checked;
+    uint64_t work_done;
     struct buf replaced; /* for each key in a selected leaf: a struct hash_tree_key and the name */
     size_t deleted_bytes;
     int64_t changed_us; /* of the latest step, for key-load-delay */
@@ -40,6 +42,7 @@ struct merge {
 static void on_key(void *owner, const struct digested_key *key) {
     struct merge *m = owner;
     uint32_t leaf = digester_leaf(key->place, m->leaf_count);
+    m->work_done++;
     if (m->step == HASHING) {
         m->leaves[leaf] += (uint32_t)key->digest;
         return;
@@ -190,6 +193,7 @@ enum merge_progress merge_step(struct merge *m) {
     if (m->error) return MERGE_FAILED;
     if (!merge_can_step(m)) return MERGE_WAITS;
     if (merge_is_changing(m)) m->changed_us = io_now_us(m->persist->io);
+    m->work_done++;
     switch (m->step) {
     case RECEIVED:
         m->step = CHECKING;
@@ -200,6 +204,10 @@ enum merge_progress merge_step(struct merge *m) {
     case INSERTING: return insert_some(m);
     default: panic("a merge has nothing to do in step %d", (int)m->step);
     }
+}
+
+uint64_t merge_work_done(const struct merge *m) {
+    return m->work_done;
 }
 
 const char *merge_error(const struct merge *m) {

@@ -46,8 +46,9 @@ bool uplink_sync_is_stored(const struct uplink *u) {
     const struct persist *p = u->parts.persist;
     const struct aof *a = u->parts.aof;
     if (p->synced.snapshot == 0) return true; /* there was no sync */
-    if (a->conf.appendonly) return a->published && a->new_base == BASE_NOT_OWED;
-    return p->conf.save.count == 0 || p->saved >= p->synced.snapshot;
+    bool is_saved = p->saved >= p->synced.snapshot;
+    if (a->conf.appendonly) return a->new_base == BASE_NOT_OWED && (a->published || is_saved);
+    return p->conf.save.count == 0 || is_saved;
 }
 
 bool uplink_is_storing(const struct uplink *u) {
