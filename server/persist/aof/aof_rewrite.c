@@ -382,7 +382,8 @@ static void begin(struct aof *a) {
     a->rewrite_wanted = false;
     persist_hold(a->parts.persist, PERSIST_REWRITE, true);
     log_notice(a->parts.log, "Background append only file rewriting started");
-    aof_apply_policy(a);
+    /* Any other policy would start a sync, and journal_anew needs an idle journal. */
+    if (a->conf.no_fsync_on_rewrite) aof_apply_policy(a);
     if (w->beside) {
         journal_mark(&a->journal);
     } else if (w->has_increment && !w->anew) {
