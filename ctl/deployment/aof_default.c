@@ -1,5 +1,6 @@
 /* The record's history decides, so machines that join later agree with the others. There is no history during
- * the creation, or after the record was rebuilt. Then this machine's configurations decide. */
+ * the creation, or after the record was rebuilt. Then this machine's configurations decide. They also do
+ * after an `apply` of an earlier release, which drops the word from the history. */
 #include "ctl/deployment/aof_default.h"
 #include "common/base/mem.h"
 #include "common/io/io_private_file.h"
@@ -7,33 +8,42 @@
 #include "ctl/deployment/history.h"
 #include "ctl/deployment/label.h"
 
-static bool has_marked_configuration(const struct machine *m) {
+struct marks {
+    unsigned marked, unmarked;
+};
+
+static struct marks count_configurations(const struct machine *m) {
     struct processes list = machine_list_folders(m);
-    bool is_marked = false;
-    for (unsigned i = 0; !is_marked && i < list.count; i++) {
+    struct marks marks = {0};
+    for (unsigned i = 0; i < list.count; i++) {
         struct local_process local;
         struct buf text = {0};
         machine_process(m, list.all[i].kind, list.all[i].port, &local);
         io_private_file_read(m->ctl->link.io, local.folder, MACHINE_CONF_NAME, &text);
-        is_marked = strstr(buf_cstr(&text), "\n" LABEL_AOF_DEFAULT " ");
+        bool is_marked = strstr(buf_cstr(&text), "\n" LABEL_AOF_DEFAULT " ");
+        marks.marked += is_marked;
+        marks.unmarked += !is_marked;
         buf_deinit(&text);
     }
     mem_free(list.all);
-    return is_marked;
+    return marks;
 }
 
-static bool is_first_start(const struct machine *m, const struct record *r) {
+/* A new machine marks its configurations until it has found the record, also that of an older deployment. */
+static bool is_on_here(const struct machine *m, const struct record *r, bool has_history) {
     struct buf note = {0};
-    bool has_trace = (r && r->group_count) || machine_has_folders(m) || existence_is_remembered(m, &note);
+    struct marks marks = count_configurations(m);
+    bool has_seen_record = existence_is_remembered(m, &note);
     buf_deinit(&note);
-    return !has_trace;
+    if (has_history) return has_seen_record && marks.marked && marks.unmarked == 0;
+    bool is_first_start = !(r && r->group_count) && marks.unmarked == 0 && !has_seen_record;
+    return marks.marked || is_first_start;
 }
 
 bool aof_default_is_on(const struct machine *m, const struct record *r) {
     struct history history = {0};
     if (r) history_read(&history, r);
-    bool is_on =
-        history.salt[0] ? history.has_aof_default : has_marked_configuration(m) || is_first_start(m, r);
+    bool is_on = history.has_aof_default || is_on_here(m, r, history.salt[0]);
     history_deinit(&history);
     return is_on;
 }

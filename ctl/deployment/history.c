@@ -311,10 +311,8 @@ enum history_result history_store(struct ctl *c, const struct history *h, const 
     unsigned long long bits;
     parse(&next, buf_slice(&h->text));
     must(RAND_bytes((unsigned char *)&bits, sizeof(bits)) == 1);
-    if (next.salt[0] == '\0') {
-        snprintf(next.salt, sizeof(next.salt), "%016llx", bits);
-        next.has_aof_default = h->has_aof_default;
-    }
+    if (next.salt[0] == '\0') snprintf(next.salt, sizeof(next.salt), "%016llx", bits);
+    next.has_aof_default |= h->has_aof_default;
     forget(&next.files, file_digest(d, PATHS_ABSOLUTE, next.salt).text); /* or 0.3.0 finds it outdated */
     make_latest(&next.files, file_digest(d, PATHS_AS_WRITTEN, next.salt).text);
     add_passwords(&next, d, is_applied);

@@ -25,7 +25,7 @@ struct history {
     struct texts options;         /* the tag is the enum process_kind */
     struct redundancy redundancy; /* what the latest file asks for */
     bool is_unfinished, moves;
-    bool has_aof_default; /* see aof_default.h; only the first history_store can set it */
+    bool has_aof_default; /* see aof_default.h; history_store never clears it */
 };
 
 enum history_age {

@@ -109,3 +109,16 @@ def test_create_warns_of_shards_with_snapshots_alone(sandbox, options, warns):
         node.start()
     said = deployment.order("--dry-run", "create", *(name + "=" + server.address for name, (server,) in deployment.groups.items()))
     assert ("snapshots alone" in said) == warns
+
+
+def test_the_default_outlives_an_apply_of_an_earlier_release(sandbox, latest_release):
+    current = sandbox.build
+    deployment, machine = start(sandbox)
+    sandbox.build = latest_release
+    apply(deployment, "--no-local", options={"timeout": 1000})
+    sandbox.build = current
+    assert "aof-default" not in machine.ctl("export").stdout
+    machine.ctl("down")
+    assert "Ready" in machine.up() and has_aof(machine)
+    apply(deployment)
+    wait_until(lambda: "aof-default" in machine.ctl("export").stdout, "the record has the default again")
