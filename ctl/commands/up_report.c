@@ -8,6 +8,7 @@
 #include "ctl/apply/loans.h"
 #include "ctl/apply/users.h"
 #include "ctl/deployment/all_cores.h"
+#include "ctl/deployment/capacity.h"
 #include "ctl/deployment/digests.h"
 #include <fcntl.h>
 
@@ -148,6 +149,7 @@ bool up_report(const struct up_report *r) {
     roll_call_set_deadline(c->link.roll_call, 0);
     bool is_late = r->deadline_us && io_now_us(c->link.io) >= r->deadline_us;
     bool is_ready = is_compared && !has_differences(&a) && a.obstacles.count == 0;
+    if (is_ready && !is_late) capacity_warn_of_unlike_machines(r->machine, &a.layout);
     bool waits = !is_ready && r->may_wait && !is_late && (!is_compared || may_pass(&a));
     waits |= r->awaits_server && is_ready;
     is_ready &= !r->awaits_server;

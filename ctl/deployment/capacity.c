@@ -6,7 +6,8 @@
 #include <stdio.h>
 #include <sys/statvfs.h>
 
-#define REACH_MS 1000
+#define REACH_MS    1000
+#define ALIKE_PARTS 100 /* machines of one type differ by less than one part in this many */
 
 struct limit {
     const char *key, *option; /* for a machine, and for each server */
@@ -34,6 +35,11 @@ static uint64_t wanted_bytes(const struct deployment *d, const struct layout *l,
     return limit == &memory ? d->memory_bytes : d->maxdisk_bytes;
 }
 
+static void warn(const struct machine *m, const char *text) {
+    ctl_say(m->ctl, "Warning: %s\n", text);
+    if (m->ctl->json) ctl_print_event("notice", text);
+}
+
 /* `present_bytes` 0: it is not known. */
 static void compare(const struct machine *m, const struct layout *l, int machine, const struct limit *limit,
                     uint64_t present_bytes) {
@@ -49,8 +55,7 @@ static void compare(const struct machine *m, const struct layout *l, int machine
                "is reached, so lower it.",
                deployment_divides(d, limit->option) ? limit->key : limit->option, d->machines[machine].host,
                wanted, limit->resource, present, limit->consequence);
-    ctl_say(m->ctl, "Warning: %s\n", buf_cstr(&text));
-    if (m->ctl->json) ctl_print_event("notice", buf_cstr(&text));
+    warn(m, buf_cstr(&text));
     buf_deinit(&text);
 }
 
@@ -77,15 +82,44 @@ static uint64_t ask_memory_bytes(struct ctl_link *link, const struct layout *l, 
     LAYOUT_FOR(p, l) {
         if (!is_server_of(p, machine)) continue;
         if (!ctl_link_reach(link, ADDRESS_OF(p).text, REACH_MS)) break;
-        return (uint64_t)info_text_int(ctl_reply_bytes(ctl_command(link, "INFO", "memory", NULL)),
-                                       "total_system_memory");
+        struct slice info = ctl_reply_bytes(ctl_command(link, "INFO", "memory", NULL));
+        int64_t total = info_text_int(info, "total_system_memory"),
+                limit = info_text_int(info, "container_memory_limit");
+        return (uint64_t)(limit > 0 && limit < total ? limit : total);
     }
     return 0;
+}
+
+void capacity_warn_of_unlike_machines(const struct machine *m, const struct layout *l) {
+    const struct deployment *d = m->deployment;
+    if (d->memory_percent == 0 || !deployment_divides(d, "maxmemory") || d->replicas == 0 ||
+        d->machine_count == 1)
+        return;
+    struct ctl_link link;
+    uint64_t least = UINT64_MAX, most = 0;
+    ctl_server_link_init(m->ctl, &link);
+    for (int i = 0; i < (int)d->machine_count; i++) {
+        uint64_t bytes =
+            deployment_is_in_site(&d->machines[i], d->standby) ? 0 : ask_memory_bytes(&link, l, i);
+        if (bytes && bytes < least) least = bytes;
+        if (bytes > most) most = bytes;
+    }
+    ctl_link_deinit(&link);
+    if (least >= most - most / ALIKE_PARTS) return;
+    struct buf text = {0};
+    buf_printf(&text,
+               "The machines differ in memory, so a percentage gives their servers different limits. A "
+               "server cannot take over once its shard's data exceeds its limit. To suit the smallest "
+               "machine, set 'memory: %llumb' in %s, and run 'torc-ctl apply'.",
+               (unsigned long long)(least / 100 * d->memory_percent) >> 20, d->path);
+    warn(m, buf_cstr(&text));
+    buf_deinit(&text);
 }
 
 void capacity_warn_everywhere(const struct machine *m, const struct layout *l) {
     struct ctl_link link;
     capacity_warn_here(m, l);
+    capacity_warn_of_unlike_machines(m, l);
     ctl_server_link_init(m->ctl, &link);
     for (int i = 0; i < (int)m->deployment->machine_count; i++)
         if (i != m->index && wanted_bytes(m->deployment, l, i, &memory))

@@ -6,7 +6,10 @@
 #include "ctl/deployment/machine.h"
 
 void capacity_warn_here(const struct machine *m, const struct layout *l);
-/* Also asks one server of each other machine for its memory. The sentinels report those machines' disks. */
+/* With a percentage as `memory`. It asks one server of each machine. */
+void capacity_warn_of_unlike_machines(const struct machine *m, const struct layout *l);
+/* Both. Also asks one server of each other machine for its memory. The sentinels report those machines'
+ * disks. */
 void capacity_warn_everywhere(const struct machine *m, const struct layout *l);
 
 #endif
