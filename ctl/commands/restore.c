@@ -242,7 +242,7 @@ static int restore_all(struct restore *r) {
         ctl_say(
             r->ctl,
             "The keys fit only if the shards have the same slots as in the backup, so slots will move.\n");
-    t->is_confirmed = t->has_moved_slots && shards_key_count(&t->shards) == 0;
+    t->is_confirmed = t->has_moved_slots;
     if (!t->is_confirmed && !target_confirm(t)) return ctl_declined(r->ctl);
     if (t->needs_other_owner) return 0;
     bool has_settings = plan->first_options.count || plan->options.count || plan->users.count;
