@@ -4,6 +4,7 @@
 #include "ctl/commands/server_status.h"
 #include "ctl/core/view.h"
 #include "ctl/deployment/file.h"
+#include "ctl/deployment/placement.h"
 #include "ctl/deployment/proxies.h"
 #include <stdio.h>
 
@@ -33,6 +34,7 @@ static int show_deployment(struct ctl *c, enum fails_on fails_on) {
     struct buf out = {0};
     bool ok = view_fetch(&v, &c->link) && view_check(&v, &c->link);
     if (ok && c->deployment && v.record.group_count) {
+        placement_accept(c->deployment, &v);
         compare_with_file(c->deployment, &v.record, &v.findings);
         proxies_check(c, &v.record, PROXIES_ALL, &v.findings);
         view_complete_fixes(&v.findings);

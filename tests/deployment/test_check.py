@@ -124,3 +124,13 @@ def test_commands_name_recover_when_most_machines_are_lost(sandbox):
                            (machine, "--yes", "apply", "--shrink"), (machine, "backup", sandbox.folder / "backup")]:
         done = caller.ctl(*words, check=False)
         assert done.returncode == 1 and "'torc-ctl recover'" in done.stdout and "Starting again" not in done.stdout, done.stdout
+
+
+@pytest.mark.parametrize("key, places", [("zone", {"zones": "ab"}), ("site", {"sites": "a b"})])
+def test_a_placement_that_the_file_dictates_is_a_notice(sandbox, key, places):
+    d, machine = start(sandbox, machines=2, shards=1, replicas=1, sentinels=3, **places)
+    wait_until(lambda: "The loss of the " + key in machine.ctl("status").stdout, "the sentinels know the places", pause_s=0.2)
+    await_health(machine)
+    d.settings["machines"][1][key] = "c"
+    d.write()
+    assert "The loss of the " + key in problems(machine)
