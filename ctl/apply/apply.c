@@ -19,6 +19,7 @@
 #include "ctl/deployment/existence.h"
 #include "ctl/deployment/folder_changes.h"
 #include "ctl/deployment/locate.h"
+#include "ctl/deployment/placement.h"
 #include "ctl/deployment/proxies.h"
 #include "ctl/deployment/relocate.h"
 #include "ctl/deployment/retire.h"
@@ -49,7 +50,9 @@ static bool compare(struct apply *a) {
     if (!is_open || a->c->dry_run) members_compare(a);
     sites_compare(a);
     passwords_compare(a);
-    return options_compare(a);
+    if (!options_compare(a)) return false;
+    removals_judge(a);
+    return true;
 }
 
 static bool compute_layout(struct apply *a, struct layout *out) {
@@ -238,6 +241,7 @@ static bool is_serving(struct apply *a) {
         ok = (view_fetch(&v, &c->link) && view_check(&v, &c->link)) ||
              ctl_error(c, "the deployment's state cannot be read: %s", c->link.why);
     }
+    if (ok) placement_accept(a->d, &v);
     for (unsigned i = 0; ok && i < v.findings.count; i++) {
         struct buf text = {0};
         buf_printf(&text, "%s %s", v.findings.all[i].text, v.findings.all[i].fix);

@@ -15,28 +15,6 @@ static const char *number_text(unsigned number, char out[NUMBER_MAX]) {
     return out;
 }
 
-/* The hosts with a process of this kind, apart from the processes in one state. */
-static unsigned count_hosts(const struct layout *l, enum process_kind kind, enum layout_state except) {
-    struct texts hosts = {0};
-    LAYOUT_FOR(p, l) {
-        if (p->kind == kind && p->state != except) plan_note(&hosts, "%s", p->host);
-    }
-    unsigned count = (unsigned)hosts.count;
-    texts_clear(&hosts);
-    return count;
-}
-
-/* Whether the file no longer has its machine for it, and no other machine takes that place. One that only
- * moves to even out the machines takes nothing away. */
-static bool is_dropped(const struct apply *a, const struct layout_process *leaving) {
-    unsigned after = count_hosts(&a->layout, leaving->kind, LAYOUT_LEAVES);
-    unsigned processes = leaving->kind == PROCESS_SERVER ? a->d->shards * (a->d->replicas + 1)
-                                                         : a->d->sentinels * (a->d->standby ? 2 : 1);
-    if (a->is_repeated || (leaving->machine >= 0 && a->d->machines[leaving->machine].runs[leaving->kind]))
-        return false;
-    return after < count_hosts(&a->layout, leaving->kind, LAYOUT_JOINS) && after < processes;
-}
-
 /* --- replicas --- */
 
 /* A new member that lacks the others' users must not take over from them. */
@@ -110,8 +88,8 @@ static void plan_removal(struct apply *a, const struct layout_process *p, const 
     struct step *step = plan_add(a, answers ? STAGE_LEAVE : STAGE_DROP_SILENT, remove_server,
                                  "Remove %s from %s.", ADDRESS_OF(p).text, a->layout.groups[p->group].name);
     step->process = p;
-    step->shrinks = a->layout.groups[p->group].state == LAYOUT_LEAVES || is_dropped(a, p) || has_too_many ||
-                    !has_answering_member(a, p->group);
+    step->removes = true;
+    step->shrinks = has_too_many || !has_answering_member(a, p->group);
     if (is_primary)
         plan_note(&a->notices, "%s is a primary, and hands over its role before it leaves.",
                   ADDRESS_OF(p).text);
@@ -280,7 +258,7 @@ static void compare_groups(struct apply *a) {
                                      "Move the keys of %s to the other shards, and remove it.", g->name);
         words_add(&step->words, "remove-shard", g->name, NULL);
         add_weights(a, step, i);
-        step->shrinks = true;
+        step->removes = true;
     }
 }
 
@@ -388,8 +366,8 @@ static void compare_sentinels(struct apply *a) {
         /* A sentinel that only moves has a successor, which may have joined already. So what counts is how
          * many sentinels may fail, not how many there are. */
         unsigned kept = a->d->sentinels;
-        step->shrinks =
-            is_dropped(a, p) || kept < 3 || (a->view.record.sentinel_count - 1) / 2 > (kept - 1) / 2;
+        step->removes = true;
+        step->shrinks = kept < 3 || (a->view.record.sentinel_count - 1) / 2 > (kept - 1) / 2;
     }
 }
 

@@ -373,6 +373,10 @@ static void compare_process(struct apply *a, struct comparison *found, const str
         const char *name = w->names.items[i].bytes, *value = w->values.items[i].bytes;
         enum scope scope = is_share(a, name) ? SCOPE_OWN : w->names.items[i].tag;
         bool is_memory = p->kind == PROCESS_SERVER && strcmp(name, "maxmemory") == 0;
+        if (is_memory) {
+            observed_of(a, p)->has_wanted_limit = true;
+            observed_of(a, p)->wanted_limit_bytes = strtoll(value, NULL, 10);
+        }
         enum loan_verdict loan =
             is_memory && disk != DISK_ABSORBS ? check_loan(a, p, value) : LOAN_IRRELEVANT;
         if (p->kind == PROCESS_SERVER && is_share(a, name)) plan_withdrawal(a, p, name, value);

@@ -7,7 +7,7 @@
 #include "ctl/deployment/machine.h"
 
 struct apply_options {
-    bool shrink;   /* --yes also covers steps that remove members, or protect the data less */
+    bool shrink;   /* --yes also covers steps that put data at risk, or protect it less */
     bool revert;   /* a file may be older than the one that was applied last; implies `shrink` */
     bool force;    /* a restart may interrupt the clients of a group that has no replica to spare */
     bool no_local; /* start and stop nothing on this machine */
@@ -49,6 +49,7 @@ struct step {
     struct texts words;                   /* for `run` */
     const struct layout_process *process; /* for `run`; may be NULL */
     bool shrinks;
+    bool removes; /* `process`, or else a shard */
 };
 
 /* What a comparison knows of one process of the layout. */
@@ -57,6 +58,8 @@ struct observed {
     bool has_config_file;
     bool is_uncompared; /* it may be running, with passwords that are unknown */
     int64_t used_bytes; /* of a server that shares `memory`; 0: unknown */
+    bool has_wanted_limit;
+    int64_t wanted_limit_bytes; /* the maxmemory that the file gives a server */
 };
 
 struct apply {
@@ -149,6 +152,8 @@ bool members_await(struct apply *a, const char *group);
 /* The sentinels refuse a successor whose limit is too low for the data. With --shrink, the leaving primary
  * gets that limit first, so that the handover itself makes nothing worse. Returns false after ctl_error. */
 bool successors_fit(struct apply *a, const struct layout_process *primary);
+/* After the members and the options were compared: marks the removals that put data at risk. */
+void removals_judge(struct apply *a);
 void sites_compare(struct apply *a);
 void passwords_compare(struct apply *a);
 /* After a comparison: if a restart has put new passwords in force, revokes the earlier ones in the record. */

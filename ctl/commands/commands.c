@@ -15,7 +15,7 @@ const struct ctl_command ctl_commands[] = {
      "  [--force]\tdo not wait until replicas can take over from its primaries\n"},
     {"apply", ctl_apply, 0, -1, CTL_NEEDS_FILE | CTL_HAS_DRY_RUN | CTL_NEEDS_PROXIES,
      "apply\tshow how the deployment differs from its file, and change it\n"
-     "  [--shrink]\twith --yes, also remove members or protect the data less\n"
+     "  [--shrink]\twith --yes, also put data at risk or protect it less\n"
      "  [--revert]\tthe same, even if a later version of the file was applied\n"
      "  [--force]\trestart shards that have no replica to spare, if an option needs it\n"
      "  [--no-local]\tstart and stop nothing on this machine\n"},

@@ -96,8 +96,7 @@ def test_grow_and_shrink_under_load(sandbox):
         del d.settings["machines"][1]
         edit(d, shards=2)
         d.up(*d.machines[1:])
-        assert "add --shrink" in refused(d[0])
-        assert "%s has left" % gone.host in d[0].ctl("--yes", "apply", "--shrink").stdout
+        assert "%s has left" % gone.host in d[0].ctl("--yes", "apply").stdout
         gone.ctl("down")
         counters.wait_for_progress()
     counters.assert_undisturbed()
