@@ -10,6 +10,7 @@
 #include "ctl/commands/down_handover.h"
 #include "ctl/deployment/edits.h"
 #include "ctl/deployment/folder_changes.h"
+#include "ctl/deployment/included_limits.h"
 #include "ctl/deployment/includes.h"
 #include "ctl/deployment/running.h"
 #include <errno.h>
@@ -185,6 +186,7 @@ static bool halt_servers(struct down *d) {
 }
 
 static bool stop(struct down *d) {
+    included_limits_note(&d->machine);
     return make_caches_save(d) && (d->is_all || down_hand_over(&d->running, d->is_forced)) &&
            machine_stop_kind(&d->machine, PROCESS_PROXY) && halt(d, PROCESS_PROXY, false) &&
            halt_servers(d) && (!d->is_all || halt(d, PROCESS_SENTINEL, false)) && machine_stop(&d->machine);

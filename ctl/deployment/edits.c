@@ -1,10 +1,10 @@
 /* The resulting state must meet these conditions:
  *
- *      each process starts with its options, beside the others of its machine      machine_check.c
- *      its options let the other processes connect                                 here
- *      a process that starts has the TLS and the passwords of those that run       transport.c,
- * up_passwords.c a process that moves can listen at its new address, and keeps its data      relocate.c a
- * sentinel that has left does not come back with an outdated file           here */
+ * - Each process starts with its options, beside the others of its machine (machine_check.c).
+ * - Its options let the other processes connect.
+ * - A process that starts has the TLS and the passwords of those that run (transport.c, up_passwords.c).
+ * - A process that moves can listen at its new address, and keeps its data (relocate.c).
+ * - A sentinel that has left does not come back with an outdated file. */
 #include "ctl/deployment/edits.h"
 #include "common/base/mem.h"
 #include "common/conf/conf_words.h"

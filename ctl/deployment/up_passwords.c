@@ -1,5 +1,5 @@
 /* A start gives each process the passwords of the files. That is refused if it would revive a revoked
- * password, drop one that was set at run time, or cut the process off from those that run. */
+ * password, drop the last one or one that was set at run time, or cut the process off from those that run. */
 #include "ctl/deployment/up_passwords.h"
 #include "ctl/deployment/acl_file.h"
 #include "ctl/deployment/history.h"
@@ -106,6 +106,15 @@ static bool may_change(struct machine *m, const struct change *change, const str
            fail_mismatch(m);
 }
 
+static bool keeps_a_password(struct machine *m, const struct change *change) {
+    return !change->exists || change->was_open || !change->loses ||
+           m->deployment->passwords[change->local.kind].count ||
+           ctl_error(m->ctl,
+                     "%s has a password, but %s names none, so nothing was changed. To remove the password, "
+                     "run 'torc-ctl apply --shrink' while all machines are up. Or else " HOW_TO_RESET,
+                     change->local.name, m->deployment->path);
+}
+
 bool up_passwords_check(struct machine *m, const struct layout *l, const struct existence *found,
                         enum up_passwords_occasion occasion) {
     bool resets = occasion == UP_PASSWORDS_RESET;
@@ -114,11 +123,13 @@ bool up_passwords_check(struct machine *m, const struct layout *l, const struct 
     history_recall(&here, m->ctl->link.io, m->folder);
     history_read(&live, &found->view.record);
     bool ok = resets || !history_has_later_passwords(current, m->deployment) || fail_outdated(m);
-    m->ctl->deployment->sends_last_password = history_has_passwords(current, m->deployment);
+    bool is_applied = history_has_passwords(current, m->deployment);
+    m->ctl->deployment->sends_last_password = is_applied;
     LAYOUT_FOR(p, l) {
         struct change change = change_of(m, p);
         change.is_running &= occasion != UP_PASSWORDS_RESTART;
-        ok = ok && may_change(m, &change, found, history_has_passwords(&here, m->deployment), resets);
+        ok = ok && may_change(m, &change, found, history_has_passwords(&here, m->deployment), resets) &&
+             (resets || is_applied || keeps_a_password(m, &change));
     }
     history_deinit(&here);
     history_deinit(&live);

@@ -94,7 +94,7 @@ def test_a_restart_keeps_what_apply_would_not_change(sandbox):
     d, machine = start(sandbox, shards=2, memory="80mb")
     store(machine, 12)
     first, before = dict(d.settings), state()
-    for change in {"memory": "12mb"}, {"shards": 1}, {"options": {"appendonly": "no"}}, {"options": {"save": ""}}:
+    for change in {"memory": "12mb"}, {"shards": 1, "memory": "14mb"}, {"options": {"appendonly": "no"}}, {"options": {"save": ""}}:
         d.settings = dict(first)
         edit(d, **change)
         assert "add --shrink" in machine.ctl("--yes", "apply", check=False).stdout
@@ -103,6 +103,47 @@ def test_a_restart_keeps_what_apply_would_not_change(sandbox):
     machine.ctl("--yes", "apply", "--shrink")
     machine.ctl("down")
     assert is_ready(machine.up()) and state() == ([(40 * MB, 0)] * 2, {"save": ""})
+
+
+@pytest.mark.parametrize("line", ["maxmemory 100mb", "appendonly no", 'save ""'])
+def test_a_restart_keeps_what_an_included_line_would_lower(sandbox, line):
+    def state():
+        return server_of(machine).config_get("maxmemory", "appendonly", "save")
+
+    path = sandbox.folder / "a.conf"
+    path.write_text("")
+    _, machine = start(sandbox, sentinels=1, options={"include": str(path)})
+    before = state()
+    for _ in range(2):
+        machine.ctl("down")
+        path.write_text(line)
+        assert not is_ready(machine.up()) and state() == before
+    machine.ctl("--yes", "apply", "--shrink")
+    after = state()
+    machine.ctl("--yes", "down")
+    assert is_ready(machine.up()) and state() == after != before
+
+
+def test_a_restart_removes_no_password(sandbox):
+    d, machine = start(sandbox, sentinels=1)
+    machine.ctl("down")
+    del d.settings["password-file"]
+    d.write()
+    assert "up --reset-passwords" in machine.ctl("up", "--detach", check=False).stdout and not machine.pids()
+    assert is_ready(machine.ctl("up", "--detach", "--reset-passwords").stdout)
+    machine.ctl("down")
+    assert is_ready(machine.up())
+
+
+def test_fewer_shards_and_machines_need_shrink_only_for_a_risk(sandbox):
+    d, machine = start(sandbox, machines=3, shards=2, replicas=1, sentinels=1, memory="200mb")
+    machine.client().mset(KEYS)
+    for machines, shards, shrinks in (2, 2, False), (2, 1, False), (1, 1, True):
+        edit(d, machines=d.settings["machines"][:machines], shards=shards)
+        d.up(*d.machines[:machines])
+        done = machine.ctl("--yes", "apply", check=False)
+        assert (done.returncode, "add --shrink" in done.stdout) == (shrinks, shrinks), done.stdout
+    assert machine.client().dbsize() == len(KEYS)
 
 
 def test_idle_servers_can_get_much_less_memory(sandbox):

@@ -12,7 +12,7 @@ import redis
 
 from lib import TIMEOUT_S, Certificates, succeeds, wait_until
 from lib.file_deployment import FileDeployment
-from lib.stops import with_included_persistence
+from lib.stops import forget_limits, with_included_persistence
 
 KEYS = {"key:%d" % i: b"%d" % i for i in range(100)}
 ONLY_AOF = {"appendonly": "yes", "save": ""}
@@ -75,6 +75,7 @@ def assert_refused(machine, reason):
 
 def down_and_up(machine):
     machine.ctl("down")
+    forget_limits(machine)
     assert is_ready(machine.up())
 
 

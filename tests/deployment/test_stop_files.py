@@ -11,7 +11,7 @@ import pytest
 
 from lib import wait_until
 from lib.file_deployment import FileDeployment
-from lib.stops import PERSISTENCE, have_ended, parent_of, start_without_service, wait_for_finding, with_included_persistence
+from lib.stops import PERSISTENCE, forget_limits, have_ended, parent_of, start_without_service, wait_for_finding, with_included_persistence
 
 CACHE = {"save": ""}
 RENAMED = {"dbfilename": "other.rdb", "appenddirname": "other", "appendfilename": "other.aof"}
@@ -142,6 +142,7 @@ def test_each_change_of_persistence_keeps_the_latest_data_or_none(sandbox, way):
             elif step == "down":
                 said = machine.ctl("--yes", "down", *["--all"] * (number % 2)).stdout
                 assert ("data stays" in said, "shard-1 is lost" in said) == (keeps, not keeps), said
+                forget_limits(machine)
             elif step == "up":
                 machine.up()
             else:
@@ -186,6 +187,7 @@ def test_an_older_file_of_the_other_kind_does_not_hide_a_loss_at_a_crash(sandbox
     folder = server_folder(machine)
     machine.ctl("down")
     edit(machine, options=with_included_persistence(sandbox, {"appendonly": appendonly}))
+    forget_limits(machine)
     machine.up()
     machine.client().set("key", "later")
     if appendonly == "no":

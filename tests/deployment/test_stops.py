@@ -11,7 +11,7 @@ import redis
 from lib import wait_until
 from lib.counters import Counter
 from lib.file_deployment import FileDeployment
-from lib.stops import PERSISTENCE, have_ended, parent_of, start_without_service, wait_for_finding, with_included_persistence
+from lib.stops import PERSISTENCE, forget_limits, have_ended, parent_of, start_without_service, wait_for_finding, with_included_persistence
 
 
 def advance(counters):
@@ -278,6 +278,7 @@ def test_intact_files_are_never_called_lost(sandbox):
     steps = [{}, {"appendonly": "yes"}, {"appendonly": "yes", "aof-use-rdb-preamble": "no"}, {"appendonly": "yes"}, {}]
     for number, options in enumerate(steps):
         deployment.settings["options"] = with_included_persistence(sandbox, options)
+        forget_limits(machine)
         deployment.write()
         machine.ctl("up", "--detach", "--timeout", 20)
         server = machine.client(deployment.settings["ports"]["server"])

@@ -25,7 +25,13 @@ def parent_of(pid):
 
 
 def with_included_persistence(sandbox, options):
-    """The same options, but a restart is enough to get less persistence: `up` does not hold an included line back for `apply`."""
+    """The same options, but after forget_limits a restart is enough to get less persistence."""
     path, rest = sandbox.folder / "persistence.conf", dict(options)
     path.write_text('appendonly %s\nsave "%s"\n' % (rest.pop("appendonly", "no"), rest.pop("save", "3600 1")))
     return {**rest, "include": str(path)}
+
+
+def forget_limits(machine):
+    """The next start reads the included files as they are, as it does after a reboot."""
+    for path in machine.folder.glob("*/torc.limits"):
+        path.unlink()
