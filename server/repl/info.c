@@ -1,8 +1,6 @@
 /* The replication fields of INFO, and the ROLE command. Names and formats are those of Redis, where
  * offsets of the backlog count from 1. */
-#include "server/persist/aof/aof_rewrite.h"
 #include "server/repl/repl.h"
-#include "server/repl/replica/merge_work.h"
 
 #define LINE(...) buf_printf(out, __VA_ARGS__)
 

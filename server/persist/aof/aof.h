@@ -154,7 +154,8 @@ static inline bool aof_is_loading(const struct aof *a) {
 
 /* Whether the configured persistence has a file: the append-only file, or else that of the save points. */
 bool aof_or_snapshot_exists(const struct aof *a);
-bool aof_has_all_writes(const struct aof *a); /* once its buffer is written */
+uint64_t aof_rewrite_work_done(const struct aof_rewrite *w); /* grows while the base is written */
+bool aof_has_all_writes(const struct aof *a);                /* once its buffer is written */
 /* Begins to replace the data with that of the files. A failure ends the server. */
 void aof_load_again(struct aof *a);
 

@@ -16,7 +16,6 @@
  * base may be all the help there is. So it is made beside the tries to go on in the old file. Whatever
  * succeeds first counts: the old file, and the rewrite begins anew, in the usual way; or the base, and what
  * was appended since T0 goes into an increment that comes with it. */
-#include "server/persist/aof/aof_rewrite.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/keyspace/state/registry.h"

@@ -14,7 +14,6 @@
 #include "common/io/io.h"
 #include "common/protocol/hash_tree.h"
 #include "server/keyspace/request/keys.h"
-#include "server/repl/replica/merge_work.h"
 #include "server/repl/verify/digester.h"
 
 #define LEAVES_AT_ONCE 16384

@@ -38,5 +38,7 @@ bool merge_is_changing(const struct merge *m);
 /* Does all the rest of a merge that is changing keys. */
 void merge_finish(struct merge *m);
 const char *merge_error(const struct merge *m);
+/* For INFO: grows while keys are hashed, checked or merged. */
+uint64_t merge_work_done(const struct merge *m);
 
 #endif
