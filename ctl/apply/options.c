@@ -110,6 +110,7 @@ static bool accepts_risks(const struct apply *a) {
 static bool restart(struct apply *a, const struct step *step) {
     struct rolling rolling = {.ctl = a->c, .accepts_problems = true, .accepts_downtime = a->options.force};
     rolling.accepts_risks = accepts_risks(a);
+    rolling.accepts_less_memory = a->options.shrink || a->options.revert;
     rolling.proxy_login.password = deployment_password(a->d, PROCESS_PROXY);
     if (a->machine.index >= 0 && !a->options.no_local && !machine_start(&a->machine, &a->layout))
         return false;

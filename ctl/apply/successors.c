@@ -30,7 +30,7 @@ static bool observe(struct ctl *c, struct view *v, const char *group) {
 
 bool members_await(struct apply *a, const char *group) {
     struct ctl *c = a->c;
-    uint64_t seen = 0;
+    struct takeover_seen seen = {0};
     bool ok = true;
     CTL_WAIT(w, &c->link, TAKEOVER_STALL_MS) {
         struct view v;

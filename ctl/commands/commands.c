@@ -142,7 +142,7 @@ const struct ctl_command ctl_commands[] = {
      "upgrade\trestart all processes on the installed release, one at a time, without downtime\n"
      "  [--proxies host:port,…]\tthe proxies, if no deployment file names them\n"
      "  [--force]\taccept the problems that check shows, and downtime of a group that lacks replicas\n"
-     "  [--shrink]\taccept an edited configuration that protects the data less\n"
+     "  [--shrink]\taccept an edit that protects the data less, or a replica with too little memory\n"
      "  [--by-hand]\tsay when to restart a process that cannot restart itself, and wait for that\n"
      "  [--timeout seconds]\thow long a step may stall; the default is 600\n"},
     {"locate", ctl_locate, 0, -1, 0,

@@ -3,7 +3,7 @@
  * machines:
  *
  *      there are none                                  nothing
- *      none runs, or the sentinels lack a majority     warn: the machines are being stopped one after another
+ *      their machines or most sentinels have stopped   warn: the machines are being stopped one after another
  *      one is ready, and has the recent writes         hand over
  *      all need an operator                            fail
  *      otherwise                                       wait while there is progress, and then fail */
@@ -24,7 +24,7 @@ struct handover {
     enum { HANDOVER_DUE, HANDOVER_MADE, HANDOVER_SKIPPED } state;
     int64_t offset; /* of the primary, at most LAG_MS ago */
     int64_t least_lag_bytes;
-    uint64_t seen;
+    struct takeover_seen seen;
     unsigned attempts;
 };
 
@@ -42,6 +42,7 @@ struct handovers {
 struct prospect {
     enum { NONE_RUNS, NEEDS_OPERATOR, NOT_YET, CAN_TAKE_OVER } best;
     bool has_stopped_replica;
+    bool may_be_stopping; /* the machine of a stopped replica */
     int64_t lag_bytes;
     char why[ADDRESS_MAX + 300]; /* the role has not moved yet */
     const char *fix;
@@ -90,6 +91,55 @@ static bool has_majority(const struct view *v) {
     return running > v->record.sentinel_count / 2;
 }
 
+static bool runs_sentinel(const struct view *v, const char *host) {
+    for (unsigned i = 0; i < v->record.sentinel_count; i++)
+        if (!v->sentinel_down[i] && strcmp(v->record.sentinels[i].host, host) == 0) return true;
+    return false;
+}
+
+static bool runs_server(const struct view *v, const char *host) {
+    const struct member_view *m = v->members;
+    for (const struct record_group *g = v->record.groups; g < v->record.groups + v->record.group_count; g++)
+        for (unsigned i = 0; i < g->member_count; i++, m++)
+            if (!m->down && strcmp(g->members[i].host, host) == 0) return true;
+    return false;
+}
+
+static bool has_proxy(const struct deployment *d, const char *host) {
+    for (unsigned i = 0; i < d->machine_count; i++)
+        if (strcmp(d->machines[i].host, host) == 0) return d->machines[i].runs[PROCESS_PROXY];
+    return false;
+}
+
+static bool proxy_answers(const struct ctl *c, const char *host) {
+    struct ctl_link link;
+    struct address at = address_make(host, (uint16_t)c->deployment->ports[PROCESS_PROXY]);
+    ctl_server_link_init(c, &link);
+    link.login = (struct resp_credentials){.password = deployment_password(c->deployment, PROCESS_PROXY)};
+    bool answers = ctl_link_reach(&link, at.text, LINK_MS) || link.login_rejected;
+    ctl_link_deinit(&link);
+    return answers;
+}
+
+/* A replica that has stopped on a running machine is awaited: it returns, or the rest of the machine stops
+ * too. `down` ends the proxy first, and the servers may then take long to save. */
+static void find_crashed_replica(const struct handovers *s, const struct record_group *g,
+                                 struct prospect *p) {
+    for (unsigned i = 0; i < g->member_count; i++) {
+        const struct record_member *m = &g->members[i];
+        if (!view_members(&s->view, g)[i].down || !is_elsewhere(s->running, m)) continue;
+        bool expects_proxy = has_proxy(s->c->deployment, m->host),
+             has_server = runs_server(&s->view, m->host);
+        bool runs_proxy = expects_proxy && proxy_answers(s->c, m->host);
+        if (!runs_proxy && !has_server && !runs_sentinel(&s->view, m->host)) continue;
+        p->best = NOT_YET;
+        p->may_be_stopping = expects_proxy && !runs_proxy && has_server;
+        p->fix = "Run 'torc-ctl up' there.";
+        snprintf(p->why, sizeof(p->why), "%s has stopped, though its machine is running", ADDRESS_OF(m).text);
+        if (!p->may_be_stopping) return;
+    }
+}
+
 static struct prospect find_prospect(const struct handovers *s, const struct handover *h,
                                      const struct record_group *g) {
     struct prospect p = {.lag_bytes = INT64_MAX,
@@ -113,6 +163,7 @@ static struct prospect find_prospect(const struct handovers *s, const struct han
                  : o == TAKEOVER_READY ? "has not caught up"
                                        : m->takeover.text);
     }
+    if (p.best == NONE_RUNS) find_crashed_replica(s, g, &p);
     return p;
 }
 
@@ -145,7 +196,7 @@ static bool advance(struct handovers *s, struct handover *h, struct ctl_wait *w)
     if (p.best == NONE_RUNS) return skip(s, h, p.why);
     if (!has_majority(&s->view)) return skip(s, h, "too few sentinels are running for a failover");
     bool serves =
-        primary->takeover.obstacle == TAKEOVER_READY || primary->takeover.obstacle == TAKEOVER_INDEXES;
+        primary->takeover.obstacle == TAKEOVER_READY || takeover_is_only_in_info(primary->takeover.obstacle);
     if (!serves && w->looks == 1) return skip(s, h, "it has no working primary");
     /* The operator has accepted an operation's end, which the sentinels allow only to a primary that stops.
      */
@@ -164,11 +215,15 @@ static bool advance(struct handovers *s, struct handover *h, struct ctl_wait *w)
     if (p.best == CAN_TAKE_OVER && p.has_stopped_replica && record_election_acks(g) &&
         w->stalled_ms >= CTL_WAIT_BRIEF_MS)
         return skip(s, h, p.why);
+    if (p.may_be_stopping && ctl_wait_is_last(w)) return skip(s, h, p.why);
     if (p.best == NEEDS_OPERATOR || ctl_wait_is_last(w))
         return ctl_error(s->c,
                          "nothing was stopped, because no replica can take over %s: %s. %s 'torc-ctl down "
-                         "--force' stops this machine anyway",
-                         h->group, p.why, p.fix);
+                         "--force' stops this machine anyway%s",
+                         h->group, p.why, p.fix,
+                         p.best == NEEDS_OPERATOR
+                             ? "; the replica then takes over, and evicts keys or refuses writes"
+                             : "");
     if (!has_told && (ctl_wait_tells(w) || ctl_wait_every(w, TAKEOVER_SAY_MS)))
         ctl_say(s->c, "Waiting for a replica to take over %s: %s.\n", h->group, p.why);
     return true;

@@ -4,7 +4,7 @@
 
 #include "ctl/deployment/running.h"
 
-/* Stops nothing. Returns false after ctl_error if a replica runs on another machine, but cannot take over.
+/* Stops nothing. Returns false after ctl_error if the machine of a replica runs, but none can take over.
  * With `is_forced`, it neither waits for a replica nor fails, but warns. */
 bool down_hand_over(struct running *r, bool is_forced);
 

@@ -29,7 +29,7 @@ static bool fetch_primary(struct ctl *c, const char *group, struct primary_info 
 /* The sentinel refuses while no successor is ready to take over. Another failover may replace the primary
  * meanwhile, which makes the request needless. */
 static bool request_handover(struct ctl *c, const char *group, struct primary_info *old) {
-    uint64_t seen = 0;
+    struct takeover_seen seen = {0};
     int64_t under_way_ms = 0;
     CTL_WAIT(w, &c->link, TAKEOVER_STALL_MS) {
         struct primary_info now;
@@ -40,7 +40,7 @@ static bool request_handover(struct ctl *c, const char *group, struct primary_in
         if (ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "FAILOVER", group, NULL))) return true;
         /* The heartbeat of a successor that has just become ready may still be due. */
         if (is_under_way) under_way_ms = w.waited_ms;
-        if (seen == 0 || w.waited_ms > under_way_ms + HEARTBEAT_MS) break;
+        if (seen.advances == 0 || w.waited_ms > under_way_ms + HEARTBEAT_MS) break;
     }
     return false;
 }

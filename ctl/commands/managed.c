@@ -96,7 +96,7 @@ static bool observe_member(struct ctl_link *l, const char *group, const char *at
 /* A full sync may take as long as it needs. */
 static bool await_member(struct ctl *c, const char *group, const char *at, bool synced) {
     struct member_view m = {0};
-    uint64_t seen = 0;
+    struct takeover_seen seen = {0};
     CTL_WAIT(w, &c->link, CTL_WAIT_MS) {
         if (!observe_member(&c->link, group, at, synced, &m)) return !ctl_fail(at, c->link.why);
         if (!m.down && !(synced && m.condition[0])) return true;

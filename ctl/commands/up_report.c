@@ -144,6 +144,7 @@ static void say_last_line(const struct up_report *r, bool is_ready) {
 bool up_report(const struct up_report *r) {
     struct ctl *c = r->machine->ctl;
     struct apply a;
+    if (r->awaits_server && !r->is_last_step) return false;
     roll_call_set_deadline(c->link.roll_call, r->deadline_us);
     bool is_compared = apply_open(&a, c, &(struct apply_options){0});
     roll_call_set_deadline(c->link.roll_call, 0);
@@ -151,7 +152,6 @@ bool up_report(const struct up_report *r) {
     bool is_ready = is_compared && !has_differences(&a) && a.obstacles.count == 0;
     if (is_ready && !is_late) capacity_warn_of_unlike_machines(r->machine, &a.layout);
     bool waits = !is_ready && r->may_wait && !is_late && (!is_compared || may_pass(&a));
-    waits |= r->awaits_server && is_ready;
     is_ready &= !r->awaits_server;
     bool is_empty = is_compared && a.obstacles.count == 0 && !a.has_keys;
     if (is_ready) loans_await(&a, r->deadline_us);
@@ -168,7 +168,7 @@ bool up_report(const struct up_report *r) {
     is_ready &= is_data_sound;
     c->error[0] = '\0';
     apply_close(&a);
-    if (waits) return false;
+    if (waits || r->awaits_server) return false;
     digests_save(c->link.io, r->machine->folder);
     if (is_empty) is_ready &= up_offer_import(r->machine, is_ready && r->is_first_start);
     say_last_line(r, is_ready);

@@ -11,14 +11,14 @@ struct up_report { /* everything is borrowed */
     const struct layout_process *proxy; /* of this machine, or NULL */
     bool is_all_cores;
     bool is_first_start; /* this machine had not seen the deployment before */
-    bool may_wait;
+    bool may_wait, is_last_step;
     bool lacks_memory;   /* a primary refuses writes, or a replica here cannot hold its data */
     bool awaits_server;  /* one of this machine is not ready to take over for another reason */
     int64_t deadline_us; /* of --timeout, or 0 */
 };
 
 /* Returns false, having printed nothing, if it `may_wait` for a difference that may end by itself, or
- * if it `awaits_server` in a deployment that matches its file. */
+ * if it `awaits_server`. In that case, the last step still prints what is due. */
 bool up_report(const struct up_report *r);
 
 /* --- up_import.c --- */

@@ -70,7 +70,7 @@ static bool proxy_serves(struct up *u) {
 
 struct own_servers {
     bool is_under_way; /* one of them loads, syncs or builds indexes */
-    bool is_loading;
+    bool is_loading, is_silent;
     struct takeover other; /* another obstacle of one of them, or none */
     struct address other_at;
 };
@@ -91,23 +91,40 @@ static void compare_with_primary(const struct up *u, struct ctl_link *link, unsi
     }
 }
 
+/* For a server that rejects the login. Returns false if the sentinel cannot tell either. */
+static bool ask_sentinel(struct up *u, const struct layout_process *p, struct takeover *out) {
+    const char *name = u->layout.groups[p->group].name;
+    struct view v = {0};
+    bool is_known = u->found.has_majority && takeover_observe(&v, &u->c->link, name);
+    const struct record_group *g = is_known ? record_group(&v.record, slice_of(name)) : NULL;
+    const struct record_member *m = g ? record_member_at(g, p->host, p->port) : NULL;
+    is_known = m != NULL;
+    if (is_known) *out = view_members(&v, g)[m - g->members].takeover;
+    view_deinit(&v);
+    return is_known;
+}
+
 /* Asks the servers themselves, because the sentinels may not be running yet. Shows their progress. */
 static struct own_servers look_at_servers(struct up *u) {
     struct own_servers own = {0};
     struct ctl_link link;
     uint64_t progress = 0;
+    unsigned working = 0;
     bool tells = now_ms(u) >= u->told_ms + (u->is_last_step ? REACH_MS : TAKEOVER_SAY_MS);
     ctl_server_link_init(u->c, &link);
     LAYOUT_FOR(p, &u->layout) {
         struct takeover t;
         if (p->kind != PROCESS_SERVER || p->state != LAYOUT_STAYS || p->is_by_hand || p->is_held ||
-            !machine_has(&u->machine, p) || !ask_server(&link, machine_address(&u->machine, p), &t))
+            !machine_has(&u->machine, p))
             continue;
+        if (!ask_server(&link, machine_address(&u->machine, p), &t) && !ask_sentinel(u, p, &t)) continue;
+        own.is_silent |= t.obstacle == TAKEOVER_UNKNOWN;
         if (t.obstacle == TAKEOVER_MEMORY) compare_with_primary(u, &link, p->group, &t);
         if (takeover_is_under_way(t.obstacle)) {
             own.is_under_way = true;
             own.is_loading |= t.obstacle == TAKEOVER_LOADING;
             progress += t.progress;
+            working++;
             if (tells)
                 ctl_say(u->c, "Waiting for %s of %s, which %s.\n", ADDRESS_OF(p).text,
                         u->layout.groups[p->group].name, t.text);
@@ -121,8 +138,7 @@ static struct own_servers look_at_servers(struct up *u) {
     if (!own.is_under_way) return own;
     u->serving_since_us = 0;
     if (tells) u->told_ms = now_ms(u);
-    if (progress != u->progress) u->progress_ms = now_ms(u);
-    u->progress = progress;
+    if (takeover_has_advanced(&u->progress, progress, working)) u->progress_ms = now_ms(u);
     return own;
 }
 
@@ -174,6 +190,7 @@ enum step up_await_service(struct up *u) {
                                .is_all_cores = u->is_all_cores,
                                .is_first_start = u->note.len == 0,
                                .may_wait = may_wait,
+                               .is_last_step = u->is_last_step,
                                .lacks_memory = is_full || own.other.obstacle == TAKEOVER_MEMORY,
                                .awaits_server = is_unready && own.other.obstacle != TAKEOVER_MEMORY,
                                .deadline_us = u->deadline_us};
@@ -182,12 +199,18 @@ enum step up_await_service(struct up *u) {
 
 /* This machine may be waiting for a primary that loads elsewhere, or for its turn at a full sync. */
 static void follow_other_servers(struct up *u, struct ctl_wait *w) {
-    uint64_t before = u->others_progress;
+    unsigned before = u->others_progress.advances;
     if (!u->found.has_majority || !ctl_wait_every(w, TAKEOVER_SAY_MS) ||
         now_ms(u) < u->progress_ms + SETTLE_MS)
         return;
     takeover_wait_ask(u->c, w, NULL, &u->others_progress);
-    if (u->others_progress != before) u->progress_ms = now_ms(u);
+    if (u->others_progress.advances != before) u->progress_ms = now_ms(u);
+}
+
+/* Whether the other machines cannot be all that is missing. */
+static bool is_held_up_here(struct up *u) {
+    struct own_servers own = look_at_servers(u);
+    return own.is_loading || (own.is_silent && u->found.has_majority);
 }
 
 static int fail_late(const struct up *u, bool stays) {
@@ -212,7 +235,7 @@ int up_step_until_done(struct up *u, enum step (*take_step)(struct up *), int64_
         enum step step = take_step(u);
         if (step == STEP_DONE) break;
         if (step == STEP_FAILED) return ctl_fail("up", c->error);
-        if (!u->awaits_servers && look_at_servers(u).is_loading) step = STEP_WAITS;
+        if (!u->awaits_servers && is_held_up_here(u)) step = STEP_WAITS;
         if (step == STEP_WAITS && !u->is_last_step) follow_other_servers(u, &w);
         if (step != STEP_WAITS_FOR_OTHERS) ctl_wait_progress(&w);
         bool leaves = timeout_ms == 0 && !stays;

@@ -2,6 +2,7 @@
 #ifndef TORC_CTL_UP_WAIT_H
 #define TORC_CTL_UP_WAIT_H
 
+#include "ctl/core/takeover_wait.h"
 #include "ctl/deployment/existence.h"
 #include "ctl/deployment/history.h"
 
@@ -24,9 +25,9 @@ struct up {
     bool is_all_cores, is_lost, resets_passwords;
     int64_t began_ms, serving_since_us;
     /* Of the servers that load, sync or build indexes: */
-    uint64_t progress, others_progress; /* on this machine, and on any */
-    int64_t progress_ms, told_ms;       /* when either last changed, and was last shown */
-    int64_t deadline_us;                /* of --timeout, or 0 */
+    struct takeover_seen progress, others_progress; /* on this machine, and on any */
+    int64_t progress_ms, told_ms;                   /* when either last changed, and was last shown */
+    int64_t deadline_us;                            /* of --timeout, or 0 */
 };
 
 /* Says what it waits for, whenever that changes. Returns `step`. */

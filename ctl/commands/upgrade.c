@@ -136,6 +136,7 @@ int ctl_upgrade(struct ctl *c, int count, char **words) {
     if (timeout && (!num_parse_int64(timeout, strlen(timeout), &r.timeout_s) || r.timeout_s < 1 ||
                     r.timeout_s > TIMEOUT_MAX_S))
         return CTL_USAGE;
+    r.accepts_less_memory = r.accepts_risks;
     r.accepts_downtime = r.accepts_problems;
     struct texts proxies = {0};
     for (const char *rest = list; rest && ctl_next_item(&rest, address, sizeof(address));)

@@ -3,6 +3,8 @@
 #include "ctl/core/takeover_wait.h"
 #include "common/metrics/info_text.h"
 
+#define SETBACKS_MAX 8 /* for each server; the counters also start again with each phase of a sync */
+
 /* The reply is [group, [[age, text], …]]. Returns an empty slice for a server that does not answer. */
 static struct slice find_info(struct slice reply, const struct member_view *m) {
     struct slice servers = {0};
@@ -68,26 +70,39 @@ bool takeover_observe(struct view *v, struct ctl_link *l, const char *group) {
     return true;
 }
 
+bool takeover_has_advanced(struct takeover_seen *seen, uint64_t progress, unsigned servers) {
+    if (progress == 0 || progress == seen->latest) return false;
+    if (servers > seen->servers_max) seen->servers_max = servers;
+    seen->setbacks += progress < seen->latest;
+    seen->latest = progress;
+    if (progress > seen->highest)
+        seen->highest = progress;
+    else if (seen->setbacks > SETBACKS_MAX * seen->servers_max)
+        return false;
+    seen->advances++;
+    return true;
+}
+
 bool takeover_wait_look(struct ctl *c, struct ctl_wait *w, const struct view *v, const char *group,
-                        uint64_t *seen) {
+                        struct takeover_seen *seen) {
     const struct member_view *m = v->members;
-    uint64_t digest = 0;
+    uint64_t progress = 0;
+    unsigned servers = 0;
     for (const struct record_group *g = v->record.groups; m && g < v->record.groups + v->record.group_count;
          g++)
         for (unsigned i = 0; i < g->member_count; i++, m++) {
             if (!is_meant(g, group) || !takeover_is_under_way(m->takeover.obstacle)) continue;
-            digest = (digest + m->takeover.progress) | 1;
+            progress += m->takeover.progress;
+            servers++;
             if (ctl_wait_tells(w) || ctl_wait_every(w, TAKEOVER_SAY_MS))
                 ctl_say(c, "Waiting for %s of %s, which %s.\n", ADDRESS_OF(&g->members[i]).text, g->name,
                         m->takeover.text);
         }
-    if (digest == 0) return false;
-    if (digest != *seen) ctl_wait_progress(w);
-    *seen = digest;
-    return true;
+    if (takeover_has_advanced(seen, progress, servers)) ctl_wait_progress(w);
+    return servers > 0;
 }
 
-bool takeover_wait_ask(struct ctl *c, struct ctl_wait *w, const char *group, uint64_t *seen) {
+bool takeover_wait_ask(struct ctl *c, struct ctl_wait *w, const char *group, struct takeover_seen *seen) {
     struct view v;
     bool is_under_way = takeover_observe(&v, &c->link, group) && takeover_wait_look(c, w, &v, group, seen);
     view_deinit(&v);
@@ -95,7 +110,7 @@ bool takeover_wait_ask(struct ctl *c, struct ctl_wait *w, const char *group, uin
 }
 
 void takeover_wait(struct ctl *c, const char *group) {
-    uint64_t seen = 0;
+    struct takeover_seen seen = {0};
     CTL_WAIT(w, &c->link, TAKEOVER_STALL_MS) {
         if (!takeover_wait_ask(c, &w, group, &seen)) break;
     }

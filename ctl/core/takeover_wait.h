@@ -10,16 +10,25 @@
 #define TAKEOVER_STALL_MS 600000 /* the limit for work that makes no progress */
 #define TAKEOVER_SAY_MS   5000   /* between two lines of progress */
 
+struct takeover_seen { /* zeroed at first */
+    uint64_t latest, highest;
+    unsigned advances, setbacks, servers_max;
+};
+
+/* Whether the sum of the `progress` of so many servers shows that their work advances. Work that keeps
+ * starting again does not. */
+bool takeover_has_advanced(struct takeover_seen *seen, uint64_t progress, unsigned servers);
+
 /* Does view_fetch and view_check, and adds each member's readiness, as takeover_from judges it. Call
  * view_deinit either way. */
 bool takeover_observe(struct view *v, struct ctl_link *l, const char *group);
 /* For one look of a CTL_WAIT, with such a view. Returns whether a server is on its way to being ready, and
- * shows how far it is. Progress restarts the wait's limit; `seen`, which starts as 0, is used to detect it.
+ * shows how far it is. Progress restarts the wait's limit; `seen` is used to detect it.
  */
 bool takeover_wait_look(struct ctl *c, struct ctl_wait *w, const struct view *v, const char *group,
-                        uint64_t *seen);
+                        struct takeover_seen *seen);
 /* The same with a new view. */
-bool takeover_wait_ask(struct ctl *c, struct ctl_wait *w, const char *group, uint64_t *seen);
+bool takeover_wait_ask(struct ctl *c, struct ctl_wait *w, const char *group, struct takeover_seen *seen);
 /* Returns when no server is on its way any more, or the work has stalled. */
 void takeover_wait(struct ctl *c, const char *group);
 

@@ -4,9 +4,8 @@
 #include "ctl/core/takeover_wait.h"
 #include <ctype.h>
 
-#define FIRST_WAIT_S                                                                                         \
-    10 /* enough for what an interrupted run has left behind, unless a server has to load                    \
-        */
+/* Enough for what an interrupted run has left behind, unless a server has to load. */
+#define FIRST_WAIT_S 10
 #define SAY_AFTER_MS 5000
 
 void health_gate_deinit(struct health_gate *g) {
@@ -23,9 +22,11 @@ static bool fetch(struct health_gate *g, struct ctl *c) {
 }
 
 static bool observe(struct health_gate *g, struct ctl *c) {
-    if (!fetch(g, c)) return false;
     view_deinit(&g->view);
-    return takeover_observe(&g->view, &c->link, NULL);
+    if (takeover_observe(&g->view, &c->link, NULL)) return true;
+    view_deinit(&g->view);
+    g->view = (struct view){0};
+    return ctl_connect_sentinel(c) && takeover_observe(&g->view, &c->link, NULL);
 }
 
 bool health_gate_fetch_record(struct health_gate *g, struct ctl *c) {
@@ -41,6 +42,13 @@ static bool is_same_but_for_numbers(const char *a, const char *b) {
             b++;
         if (*a != *b || *a == '\0') return *a == *b;
     }
+}
+
+/* rolling.c judges a replica's lack of memory. That finding may appear halfway, because the sentinels of
+ * 0.4.0 lack it. */
+static bool is_in_the_way(const struct finding *f) {
+    struct takeover full = takeover_read(SLICE("takeover_obstacle:memory\r\n"));
+    return finding_is_acute(f) && !strstr(f->text, full.text);
 }
 
 static bool is_accepted(const struct health_gate *g, const struct finding *f) {
@@ -87,7 +95,7 @@ static enum verdict look(struct health_gate *g, struct ctl *c, struct buf *why) 
     if (describe_idle_process(&g->view, why)) return NOT_ALL_WORK;
     for (unsigned i = 0; i < g->view.findings.count; i++) {
         const struct finding *f = &g->view.findings.all[i];
-        if (!finding_is_acute(f) || is_accepted(g, f)) continue;
+        if (!is_in_the_way(f) || is_accepted(g, f)) continue;
         buf_printf(why, "%s %s", f->text, f->fix);
         return HAS_PROBLEM;
     }
@@ -98,7 +106,7 @@ static enum verdict look(struct health_gate *g, struct ctl *c, struct buf *why) 
 static enum verdict await(struct health_gate *g, struct ctl *c, enum verdict enough, int64_t timeout_s,
                           struct buf *why) {
     enum verdict verdict = enough;
-    uint64_t seen = 0;
+    struct takeover_seen seen = {0};
     CTL_WAIT(w, &c->link, timeout_s * 1000) {
         verdict = look(g, c, why);
         if (verdict <= enough) break;
@@ -125,7 +133,7 @@ bool health_gate_open(struct health_gate *g, struct ctl *c, bool accepts_problem
                &why);
     for (unsigned i = 0; verdict <= enough && i < g->view.findings.count; i++) {
         const struct finding *f = &g->view.findings.all[i];
-        if (!finding_is_acute(f)) continue;
+        if (!is_in_the_way(f)) continue;
         findings_add(&g->accepted, f->kind, f->group, "%s", f->text);
         ctl_say(c, "This problem is accepted: %s\n", f->text);
     }

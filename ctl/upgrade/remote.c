@@ -1,7 +1,7 @@
 /* The process's side is common/service/restart.h. A restart is proved by a new run_id in INFO. */
 #include "ctl/upgrade/remote.h"
-#include "common/health/takeover.h"
 #include "common/metrics/info_text.h"
+#include "ctl/core/takeover_wait.h"
 #include "ctl/deployment/file.h"
 #include "ctl/transfer/operation.h"
 #include "ctl/upgrade/write_pause.h"
@@ -97,6 +97,7 @@ static bool await_new_run(struct remote *p, struct ctl *c, const struct data_mar
     const struct buf *info = NULL;
     struct takeover state = {0};
     int64_t present_ms = 0;
+    struct takeover_seen seen = {0};
     bool is_new = false;
     CTL_WAIT(w, &p->link, timeout_s * 1000) {
         info = ctl_link_reach(&p->link, p->address.text, CTL_GIVE_UP_MS) ? fetch_info(p) : NULL;
@@ -109,14 +110,13 @@ static bool await_new_run(struct remote *p, struct ctl *c, const struct data_mar
         if (w.waited_ms - present_ms >= ABSENCE_MAX_MS) break;
         if (!is_new) continue;
 
-        uint64_t previous = state.progress;
         state = takeover_read(buf_slice(info));
         /* The health gate judges a lasting obstacle, because it also knows the primary. */
         if (state.obstacle == TAKEOVER_READY || takeover_needs_operator(state.obstacle)) return true;
         /* A server that has lost its data gets no role. */
         if (only_copy && state.obstacle != TAKEOVER_LOADING && !remote_has_data(p, c, *only_copy))
             return false;
-        if (state.progress != previous) ctl_wait_progress(&w);
+        if (takeover_has_advanced(&seen, state.progress, 1)) ctl_wait_progress(&w);
         if (ctl_wait_every(&w, TELL_EVERY_MS)) ctl_say(c, "Waiting, because %s %s.\n", p->title, state.text);
     }
     if (is_new)

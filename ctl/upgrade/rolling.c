@@ -151,6 +151,22 @@ static bool is_only_copy(const struct rolling *r, const struct remote *p) {
            record_member_at(g, p->address.host, p->address.port) == record_primary(g);
 }
 
+/* The sentinels do not check this, because FAILOVER without TO may come from a primary that shuts down. */
+static bool successor_fits(struct rolling *r, const struct record_group *g) {
+    const struct record_member *small = NULL;
+    for (unsigned i = 0; i < g->member_count; i++) {
+        const struct member_view *m = &view_members(&r->gate.view, g)[i];
+        if (!m->may_be_promoted || g->members[i].standby) continue;
+        if (m->takeover.obstacle != TAKEOVER_MEMORY) return true;
+        small = &g->members[i];
+    }
+    return small == NULL || r->accepts_less_memory ||
+           ctl_error(r->ctl,
+                     "%s would take over %s, but has more data than its maxmemory holds. Give it its "
+                     "primary's limit or delete keys, or add --shrink to accept evictions or refused writes",
+                     ADDRESS_OF(small).text, g->name);
+}
+
 static bool may_restart(struct rolling *r, struct remote *p) {
     struct ctl *c = r->ctl;
     if (p->obstacle[0] && !r->accepts_by_hand)
@@ -174,6 +190,8 @@ static bool may_restart(struct rolling *r, struct remote *p) {
                          "a restart would lose the data of %s, which has neither a replica nor persistence. "
                          "Add a replica, or run 'torc-ctl config set appendonly yes'",
                          g->name);
+    if (record_member_at(g, p->address.host, p->address.port) == record_primary(g) && !successor_fits(r, g))
+        return false;
     const char *reason = downtime_reason(p, g);
     if (reason && !r->accepts_downtime)
         return ctl_error(c,
@@ -317,6 +335,7 @@ static bool restart_group(struct rolling *r, struct remote *first, const struct 
     if (!primary->is_selected) return true;
     const struct record_group *g = group_of(r, primary);
     if (g && record_active_replicas(g) == 0) return restart(r, primary);
+    if (g && !successor_fits(r, g)) return false; /* the data may have grown */
     return step_down(r, primary) && restart(r, primary) && set_role(r, primary, true) &&
            renew_claims(r, first, end);
 }

@@ -17,13 +17,14 @@ struct rolling {
     /* Set by the caller, who zeroes the rest. */
     struct ctl *ctl; /* borrowed; its link is connected to a sentinel */
     struct resp_credentials
-        proxy_login;       /* borrowed; by default the deployment file's, or else the servers' */
-    bool accepts_problems; /* those that `check` shows at the start, if all processes work */
-    bool accepts_downtime; /* of a group that has no replica to spare */
-    bool accepts_risks;    /* those of a server's verdict */
-    bool accepts_by_hand;  /* the operator restarts a process that cannot restart itself */
-    const char *release;   /* what each process must run afterwards; NULL: any */
-    int64_t timeout_s;     /* for a step without progress; 0: ten minutes */
+        proxy_login;          /* borrowed; by default the deployment file's, or else the servers' */
+    bool accepts_problems;    /* those that `check` shows at the start, if all processes work */
+    bool accepts_downtime;    /* of a group that has no replica to spare */
+    bool accepts_risks;       /* those of a server's verdict */
+    bool accepts_less_memory; /* a successor that cannot hold the data */
+    bool accepts_by_hand;     /* the operator restarts a process that cannot restart itself */
+    const char *release;      /* what each process must run afterwards; NULL: any */
+    int64_t timeout_s;        /* for a step without progress; 0: ten minutes */
 
     struct remote *all; /* owned: the record's sentinels, its servers by group, then the proxies */
     unsigned count;

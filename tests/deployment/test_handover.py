@@ -1,5 +1,7 @@
 """`up` and `down` go by whether a server is ready to take over."""
 import os
+import shutil
+import signal
 
 import pytest
 import redis
@@ -73,6 +75,61 @@ def test_full_memory_is_an_obstacle_only_under_a_lower_limit(sandbox):
 
     primary.config_set("maxmemory", 20 * MB)
     assert "has taken over shard-1" in d[0].ctl("down").stdout
+
+
+def test_up_fails_while_its_replica_hangs(sandbox):
+    d, _, replica = start_pair(sandbox)
+    pid = replica.info()["process_id"]
+    edit(d, options={**d.settings["options"], "hz": 20})
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        done = d[1].ctl("up", "--detach", "--timeout", 8, check=False)
+    finally:
+        os.kill(pid, signal.SIGCONT)
+    assert done.returncode == 1 and "not ready to take over" in done.stdout, done.stdout
+    assert "differs" in d[1].up()
+
+
+@pytest.mark.parametrize("words, outcome", [(["up", "--detach"], "has taken over"), (["down"], "WARNING")])
+def test_down_waits_for_a_stopped_replica_while_its_machine_runs(sandbox, words, outcome):
+    d, _, replica = start_pair(sandbox)
+    replica.execute_command("SHUTDOWN", "HALT")  # a killed one would be restarted
+    run = d[0].spawn("down")
+    wait_until(lambda: "though its machine is running" in run.log_path.read_text(), "down waits")
+    assert d[0].client().set("key", 1)
+    d[1].ctl(*words)
+    assert run.wait() == 0 and outcome in run.log_path.read_text()
+
+
+def test_an_older_full_cache_with_uneven_limits_restarts_as_advised(sandbox, latest_release):
+    def install(folder):
+        for name in ("torc-server", "torc-sentinel", "torc-proxy", "torc-ctl"):
+            (sandbox.build / name).unlink(missing_ok=True)
+            shutil.copy(folder / name, sandbox.build)
+
+    def fill_and_follow_advice(flag, *words):
+        for batch in range(200):
+            d[0].client().mset({"{%d}:%d" % (batch, i): os.urandom(20000) for i in range(20)})
+        wait_until(lambda: any(s.info()["used_memory"] > s.info()["maxmemory"] + 5 * MB for s in servers), "a replica is too full")
+        runs, done = [s.info()["run_id"] for s in servers], larger.ctl(*words, check=False)
+        assert done.returncode == 1 and "maxmemory holds" in done.stdout and flag in done.stdout, done.stdout
+        assert runs == [s.info()["run_id"] for s in servers]
+        larger.ctl(*words, flag)
+
+    build, sandbox.build = sandbox.build, sandbox.folder / "bin"
+    sandbox.build.mkdir()
+    install(latest_release)
+    d, _ = start(sandbox, machines=3, shards=2, replicas=1, memory="40mb", options={"maxmemory-policy": "allkeys-lru"})
+    servers = {m.client(int(name.split("-")[1])): m for m in d.machines for name in m.pids() if "server" in name}
+    larger = servers[max((s for s in servers if s.info()["role"] == "master"), key=lambda s: s.info()["maxmemory"])]
+    install(build)
+    fill_and_follow_advice("--shrink", "--yes", "upgrade")
+    edit(d, options={**d.settings["options"], "tcp-backlog": 300})
+    d.up()
+    fill_and_follow_advice("--shrink", "--yes", "apply")
+    fill_and_follow_advice("--force", "down")
+    larger.up()
+    assert larger.client().dbsize() > 500
 
 
 def test_the_members_of_a_shard_get_equal_limits(sandbox):

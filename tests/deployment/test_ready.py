@@ -334,7 +334,7 @@ def test_a_hung_server_gets_no_untried_configuration(sandbox):
     os.kill(pid, signal.SIGSTOP)
     sandbox.on_close(os.kill, pid, signal.SIGCONT)
     edit(d, options={"dbfilename": "new.rdb"})
-    output = machine.ctl("up", "--detach", "--timeout", 1).stdout
+    output = machine.ctl("up", "--detach", "--timeout", 1, check=False).stdout
     assert "keeps the former one" in output and conf.read_text() == before
     assert "does not answer (no reply within 1000 ms)" in output and not is_ready(output)
     os.kill(pid, signal.SIGCONT)
