@@ -8,6 +8,7 @@
 #include "common/health/operations.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/down_handover.h"
+#include "ctl/commands/down_warning.h"
 #include "ctl/deployment/edits.h"
 #include "ctl/deployment/folder_changes.h"
 #include "ctl/deployment/included_limits.h"
@@ -187,8 +188,9 @@ static bool halt_servers(struct down *d) {
 
 static bool stop(struct down *d) {
     included_limits_note(&d->machine);
-    return make_caches_save(d) && (d->is_all || down_hand_over(&d->running, d->is_forced)) &&
-           machine_stop_kind(&d->machine, PROCESS_PROXY) && halt(d, PROCESS_PROXY, false) &&
+    if (!make_caches_save(d) || (!d->is_all && !down_hand_over(&d->running, d->is_forced))) return false;
+    if (!d->is_all && !d->is_forced) down_warn(&d->running);
+    return machine_stop_kind(&d->machine, PROCESS_PROXY) && halt(d, PROCESS_PROXY, false) &&
            halt_servers(d) && (!d->is_all || halt(d, PROCESS_SENTINEL, false)) && machine_stop(&d->machine);
 }
 

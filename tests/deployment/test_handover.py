@@ -154,3 +154,10 @@ def test_a_full_cache_restarts_and_moves_to_a_smaller_limit(sandbox):
     servers[0].config_set("maxmemory", 20 * MB)
     d[0].ctl("--yes", "apply", "--shrink")
     assert d[0].client().dbsize() > 1000
+
+
+def test_down_warns_if_the_other_machines_cannot_serve(sandbox):
+    d, _ = start(sandbox, machines=3, shards=1, replicas=1, acks=1)
+    output = d[0].ctl("down").stdout
+    assert "leaves shard-1 too few replicas" in output and "of 3 sentinels" not in output
+    assert "leaves 1 of 3 sentinels" in d[2].ctl("down").stdout
