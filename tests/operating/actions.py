@@ -207,7 +207,6 @@ def edit_shards(step, settings):
         step.world.may_shrink = True  # a server that had a larger share than the others may lose it
     else:
         toggle(settings, "shards", *step.rng.sample([1, 2, 3], 2))
-        step.world.may_shrink |= settings["shards"] < step.old_settings["shards"]
 
 
 def edit_memory(step, settings):

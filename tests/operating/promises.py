@@ -75,8 +75,7 @@ def find_trouble(world):
 
 def find_problems(world, is_last_round):
     """The same for `check`, once all machines are ready."""
-    flags = ["--ignore-placement"] * (world.shape == "two-sites")  # the file asks to survive a loss for which a site has too few machines
-    code, text = world.machines[0].ctl("--json", "check", *flags)
+    code, text = world.machines[0].ctl("--json", "check")
     problems = "\n".join(line for line in re.findall(r'\{[^{}]*"fix"[^{}]*\}', text) if '"notice"' not in line) or text
     if is_last_round or all(map(OF_THE_FILE.search, problems.splitlines())):
         world.expect(code == 0, "check passes", problems)
