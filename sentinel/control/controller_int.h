@@ -88,6 +88,9 @@ struct watched_group {
      * failover starts. */
     struct last_heartbeat last;
     int64_t last_us;
+    uint64_t sampled_offset; /* the next value of last.persisted */
+    int64_t sampled_us;
+    uint64_t awaited_epoch; /* the latest one for which this sentinel has proposed RECORD_AWAITED */
     struct stalls stalls;
     struct home_return home;
     struct report report;
@@ -312,6 +315,8 @@ void coordinator_fence(struct controller *c, struct watched_group *w, const char
 void coordinator_next_epoch(struct watched_group *w, const struct record_group *before,
                             const struct record_group *now);
 void coordinator_end(struct watched_group *w);
+/* Proposes RECORD_AWAITED, if the failover waits for newer files. */
+void stops_note_wait(struct controller *c, struct watched_group *w);
 
 /* These emit events, respectively: when a failover starts here, when it may have advanced, when the record
  * has a new epoch, and while members switch to the new primary. */

@@ -148,6 +148,7 @@ void coordinator_run(struct controller *c, struct watched_group *w) {
     report_steps(c, w);
     while (w->failover && failover_next(w->failover, &out))
         step(c, w, &out);
+    stops_note_wait(c, w);
     coordinator_note_due(c, w);
 }
 

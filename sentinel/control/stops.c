@@ -1,6 +1,7 @@
 /* Records where a primary has stopped, and tells why a failover holds (sentinel/failover/hold.h). */
 #include "common/base/mem.h"
 #include "sentinel/control/controller_int.h"
+#include "sentinel/failover/hold.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 
@@ -67,6 +68,41 @@ void controller_prepare_stop(struct controller *c, int64_t now_us) {
                  (unsigned long long)s->offset);
         propose(c, g->name, RECORD_REACHED, slice_of(text), now_us);
     }
+}
+
+struct wait_note {
+    char group[RECORD_NAME_MAX + 1];
+    uint64_t epoch, offset;
+};
+
+/* Only an epoch's first note is stored, because each one starts the failover again. */
+static bool apply_wait(void *arg, struct record *r, struct buf *why) {
+    const struct wait_note *note = arg;
+    const struct record_group *g = record_group(r, slice_of(note->group));
+    char text[RECORD_ID_LEN + 48];
+    if (g == NULL || g->epoch != note->epoch || hold_awaited_offset(g)) {
+        buf_append_str(why, "the group changed meanwhile");
+        return false;
+    }
+    snprintf(text, sizeof(text), "%s %llu %llu", g->run, (unsigned long long)note->epoch,
+             (unsigned long long)note->offset);
+    return record_note_stop(r, note->group, RECORD_AWAITED, text, why);
+}
+
+static void wait_applied(void *arg, const char *why_not) {
+    mem_free(arg);
+}
+
+void stops_note_wait(struct controller *c, struct watched_group *w) {
+    const struct record_group *g = watch_record_group(c, w);
+    if (w->failover == NULL || failover_hold(w->failover) != HOLD_BOOTING) return;
+    if (w->last.epoch != g->epoch || !w->last.persisted || w->awaited_epoch == g->epoch) return;
+    struct wait_note *note = mem_alloc(sizeof(*note));
+    *note = (struct wait_note){.epoch = g->epoch, .offset = w->last.persisted};
+    memcpy(note->group, g->name, sizeof(note->group));
+    w->awaited_epoch = g->epoch;
+    change_queue_add(c, apply_wait, wait_applied, note,
+                     CHANGE_US + 4 * sites_active_round_trip_us(&c->record));
 }
 
 bool controller_is_recording_stops(const struct controller *c) {

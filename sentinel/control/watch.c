@@ -559,12 +559,25 @@ static void note_silence(struct controller *c, struct watched_group *w, struct w
         stalls_outlasted(&w->stalls, c->now_us);
 }
 
+/* The primary's offset of at least a second ago. A replica that fails together with the primary has that. */
+static uint64_t sample_offset(struct watched_group *w, const struct observed_state *s, int64_t now_us) {
+    const int64_t period_us = 1000000;
+    bool continues = s->epoch == w->last.epoch && s->persists && !s->disk_fails;
+    if (continues && now_us < w->sampled_us + period_us) return w->last.persisted;
+    uint64_t earlier = continues ? w->sampled_offset : 0;
+    w->sampled_offset = s->offset;
+    w->sampled_us = now_us;
+    return earlier;
+}
+
 /* Remembers a serving primary's position and linked replicas, for the failover that may follow. */
 static void note_heartbeat(const struct controller *c, struct watched_group *w,
                            const struct watched_member *p) {
     const struct observed_state *s = &p->observed;
     if (s->guarded ? s->state != MEMBER_LEADING : s->is_replica) return;
-    w->last = (struct last_heartbeat){.epoch = s->epoch, .offset = s->offset, .promised = s->promised};
+    uint64_t persisted = sample_offset(w, s, c->now_us);
+    w->last = (struct last_heartbeat){
+        .epoch = s->epoch, .offset = s->offset, .persisted = persisted, .promised = s->promised};
     w->last_us = c->now_us;
     for (unsigned i = 0; i < w->member_count; i++) {
         struct watched_member *m = w->members[i];

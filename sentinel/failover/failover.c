@@ -446,8 +446,8 @@ static int64_t step_detach(struct failover *f, int64_t now_us) {
     int64_t standby_us = standby_wait_until_us(f, &data, has_proof, is_empty(f, &data));
     if (standby_us > until_us) until_us = standby_us;
     if (f->hold) return INT64_MAX;
-    int64_t boot_us = forced ? 0 : hold_boot_deadline_us(f, chosen, &data);
-    if (now_us < boot_us && until_us <= boot_us) {
+    int64_t boot_us = hold_boot_deadline_us(f, chosen, &data);
+    if (!forced && now_us < boot_us && until_us <= boot_us) {
         f->hold = HOLD_BOOTING;
         return boot_us;
     }
@@ -457,7 +457,7 @@ static int64_t step_detach(struct failover *f, int64_t now_us) {
         chosen = best_candidate(f, false, &data);
     }
     if (proven) rule_assert_promotable(f, &data);
-    if (!quorum || chosen->standby || f->standby_data == STANDBY_MAY_HAVE_MORE || hold ||
+    if (!quorum || chosen->standby || f->standby_data == STANDBY_MAY_HAVE_MORE || hold || boot_us ||
         hold_may_lack_writes(f, &data)) {
         f->promotion.loss = forced ? LOSS_FORCED : boot_us ? LOSS_TIMEOUT : LOSS_CRASH;
         f->promotion.offset = data.offset;
@@ -562,6 +562,7 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
     if (target) memcpy(f->target, target, strlen(target) + 1);
     f->forced = kind == FAILOVER_FORCED;
     f->last = *last;
+    if (last->epoch != g->epoch || hold_awaited_offset(g)) f->last.persisted = hold_awaited_offset(g);
     f->has_led = g->run[0] != '\0';
     f->stopped_at = hold_stop_position(g, RECORD_STOPPED_AT);
     f->reached = hold_stop_position(g, RECORD_REACHED);

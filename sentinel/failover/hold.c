@@ -68,7 +68,23 @@ bool hold_may_lack_writes(const struct failover *f, const struct member_position
            !has_witness(f);
 }
 
-/* --- after a crash of all members --- */
+/* --- the bounded wait for newer files --- */
+
+uint64_t hold_awaited_offset(const struct record_group *g) {
+    struct member_position awaited = hold_stop_position(g, RECORD_AWAITED);
+    return awaited.epoch == g->epoch ? awaited.offset : 0;
+}
+
+/* Whether the candidate did not follow the stream to its end: it has crashed, or was cut off well before. */
+static bool has_left_stream(const struct failover *f, const struct failover_member *m,
+                            const struct member_position *data) {
+    const struct member_position persisted = {.epoch = f->promotion.epoch, .offset = f->last.persisted};
+    unsigned index = (unsigned)(m - f->members);
+    /* A restarted member stays fenced until it has caught up with a primary. */
+    if (m->state == MEMBER_FENCED && hold_may_lack_writes(f, data)) return true;
+    if (f->fence_quorum || f->stopped_at.offset || index == f->primary) return false;
+    return persisted.offset && !(f->last.linked >> index & 1) && rule_compare(data, &persisted) < 0;
+}
 
 int64_t hold_boot_wait_us(const struct record_group *g) {
     int64_t ms = record_setting_number(g, "failover-timeout", FAILOVER_TIMEOUT_MS);
@@ -89,8 +105,7 @@ static bool may_have_newer_files(const struct failover *f, unsigned index,
 int64_t hold_boot_deadline_us(const struct failover *f, const struct failover_member *chosen,
                               const struct member_position *data) {
     bool is_missing = false, is_loading = false;
-    /* A restarted member stays fenced until it has caught up with a primary. */
-    if (!f->has_led || chosen->state != MEMBER_FENCED || !hold_may_lack_writes(f, data)) return 0;
+    if (!f->has_led || !has_left_stream(f, chosen, data)) return 0;
     for (unsigned i = 0; i < f->member_count; i++) {
         if (!may_have_newer_files(f, i, data)) continue;
         is_missing = true;

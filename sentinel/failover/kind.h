@@ -14,7 +14,7 @@ enum failover_hold {
     HOLD_OUTLIVED,   /* a member that may have stopped after the best candidate is not back */
     HOLD_FILES_LOST, /* the primary is back without its files, and no copy is known to be as recent */
     HOLD_DROPPED,    /* the best copy may be in the files of a replica that has dropped its data */
-    HOLD_BOOTING, /* no member has kept running, and one that may have newer files still has time to return */
+    HOLD_BOOTING,    /* the candidate has crashed or was cut off, and newer files still have time to return */
 };
 
 #endif

@@ -14,6 +14,7 @@ struct observed_state {
     bool guarded;                /* it supports the GUARD command, so it is a Torc server */
     bool is_replica;             /* the role that it reports, whatever the record says */
     bool busy;                   /* it is running a long command */
+    bool persists;               /* it has an append-only file or save points */
     bool disk_fails;             /* it rejects writes because of disk errors */
     bool unhealthy;              /* a real Redis that replies but must be treated as down */
     bool info_is_stale;          /* a real Redis answered PING; the other fields are from an earlier INFO */
@@ -49,6 +50,7 @@ enum standby_data { STANDBY_HAS_NO_MORE, STANDBY_MAY_HAVE_MORE, STANDBY_HAS_MORE
 /* What was true at the last heartbeat that this sentinel received from a serving primary of the group. */
 struct last_heartbeat {
     uint64_t epoch, offset; /* the primary's position; epoch 0: unknown */
+    uint64_t persisted;     /* its offset a second or two earlier in that epoch; 0 if it writes no files */
     uint64_t linked;        /* bitmap of the members that were linked to it, in the record's order */
     unsigned promised;      /* as in observed_state */
     int64_t down_us;        /* when the full down-after-milliseconds since then have passed */

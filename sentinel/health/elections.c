@@ -7,7 +7,8 @@ static const char *explain_loss(const struct record_group *g, const char *cause)
     if (strcmp(cause, " forced") == 0)
         return "That failover was forced while members or their files were missing.";
     if (strcmp(cause, " timeout") == 0)
-        return "Its servers had crashed, and not all were back in time. A late server may have more writes "
+        return "Its servers had crashed or were cut off, and not all were back in time. A late server may "
+               "have more writes "
                "in its files, and sets them aside when it returns.";
     if (g->member_count == 1)
         return "Its only server had ended without an orderly stop. With an append-only file, the crash of "

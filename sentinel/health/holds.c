@@ -31,7 +31,7 @@ static void report_outlived(const struct record_group *g, const char *awaited, s
 
 static void report_booting(const struct record_group *g, const char *awaited, struct findings *out) {
     findings_add(out, FINDING_NOT_SERVING, g->name,
-                 "%s waits for %s, which may have the newest files after a crash. It waits up to %lld s in "
+                 "%s waits for %s, which may have the newest files. It waits up to %lld s in "
                  "all, or longer while a server loads its files.",
                  g->name, awaited, (long long)(hold_boot_wait_us(g) + 999999) / 1000000);
     findings_fix(out,

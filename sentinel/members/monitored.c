@@ -155,6 +155,10 @@ static bool is_last_choice(const struct server *s) {
            takeover_is_only_in_info(primary ? takeover_from(t, &primary->info.takeover) : t->obstacle);
 }
 
+static bool persists(const struct safeguards *s) {
+    return strcmp(s->values[SAFEGUARD_APPENDONLY], "yes") == 0 || s->values[SAFEGUARD_SAVE][0];
+}
+
 static struct observed_state observe(const struct server *s) {
     bool guarded = s->kind == SERVER_TORC;
     enum member_state follows = s->info.syncs ? MEMBER_JOINING : MEMBER_FOLLOWING;
@@ -165,6 +169,7 @@ static struct observed_state observe(const struct server *s) {
                                       .is_replica = s->info.role == ROLE_REPLICA,
                                       .link_down = !guarded && !s->info.link_up,
                                       .offset = s->info.offset,
+                                      .persists = persists(&s->info.safeguards),
                                       .disk_fails = s->disk_fails,
                                       .priority = s->disk_fails ? 0 : (unsigned)s->info.priority,
                                       .primary_port = s->info.primary.port};

@@ -616,6 +616,7 @@ bool record_promote(struct record *r, const struct record_promotion *p, struct b
         put_setting(g, RECORD_STOPPED_AT, NULL);
         put_setting(g, RECORD_REACHED, NULL);
     }
+    put_setting(g, RECORD_AWAITED, NULL);
     memcpy(g->primary, next->id, sizeof(g->primary));
     memcpy(g->run, p->run, sizeof(g->run));
     g->epoch = p->epoch + 1;

@@ -104,7 +104,7 @@ bool record_set_run(struct record *r, const char *group, uint64_t epoch, const c
 /* Records how many replicas the primary of `epoch` promises by its own configuration; 0: none. */
 bool record_set_promised(struct record *r, const char *group, uint64_t epoch, unsigned replicas,
                          struct buf *why);
-/* Stores RECORD_STOPPED_AT or RECORD_REACHED, if `text` is about the run that is the primary. */
+/* Stores RECORD_STOPPED_AT, RECORD_REACHED or RECORD_AWAITED, if `text` is about the primary's run. */
 bool record_note_stop(struct record *r, const char *group, const char *name, const char *text,
                       struct buf *why);
 

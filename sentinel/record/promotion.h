@@ -4,6 +4,10 @@
 
 #include "common/record/record.h"
 
+/* A setting of a group, "<run> <epoch> <offset>": a failover of that epoch waits for the primary's files,
+ * which may reach that offset. It informs the sentinels that have restarted since the primary failed. */
+#define RECORD_AWAITED "awaited"
+
 struct record_promotion {
     char group[RECORD_NAME_MAX + 1];
     uint64_t epoch, changed, configuration; /* the values when the failover began; all must still hold */

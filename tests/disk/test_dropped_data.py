@@ -252,6 +252,7 @@ def test_a_crash_of_the_primary_needs_no_operator(sandbox, files, members, acks,
         primary.start()
     else:
         deployment.set_down_after(1000)
+        deployment.sentinel().execute_command("SENTINEL", "SET", GROUP, "failover-timeout", 1000)  # the wait for newer files
     wait_until(lambda: deployment.epoch() > epoch, "there is a new primary")
     deployment.set_down_after(int(1000 * TIMEOUT_S))
     deployment.recover()

@@ -109,6 +109,37 @@ def test_group_waits_for_the_newest_files_after_a_power_cut(sandbox, appendonly,
     wait_until(lambda: notice in deployment.ctl("status").output, "the notice names the cause")
 
 
+@pytest.mark.parametrize("ending", ["return", "timeout", "force", "cache"])
+def test_replica_that_was_cut_off_waits_for_the_files_of_its_primary(sandbox, ending):
+    """Sentinels that restart during the wait keep to it. A cache has no files to wait for."""
+    options = ["--save", "", "--appendonly", "no" if ending == "cache" else "yes"]
+    deployment = Deployment(sandbox, {GROUP: 2}, server_options=options, tolerant=True).start()
+    primary, (replica,) = deployment.primary(), deployment.replicas()
+    wait_until(lambda: replica.client().get("probe"), "the replica has data")
+    primary.run("ACL", "SETUSER", "default", "-psync", "-sync")
+    primary.run("CLIENT", "KILL", "TYPE", "replica")
+    primary.run("SET", "later", 1)
+    written = primary.info("server")["uptime_in_seconds"]
+    wait_until(lambda: primary.info("server")["uptime_in_seconds"] > written + 3, "the write is old")
+    primary.kill()
+    if ending != "cache":
+        wait_until(lambda: "awaited" in deployment.record().settings.get(GROUP, {}), "the wait is recorded")
+        for sentinel in deployment.sentinels:
+            sentinel.kill()
+            sentinel.start()
+        wait_until(lambda: "waits for %s, which may" % primary.address in deployment.ctl("status").output, "the wait is shown")
+    if ending == "return":
+        primary.start()
+    elif ending == "timeout":
+        deployment.sentinel().execute_command("SENTINEL", "SET", GROUP, "failover-timeout", 1)
+    elif ending == "force":
+        deployment.order("failover", GROUP, "--force")
+    deployment.wait_for_writes()
+    assert deployment.proxy.client().exists("later") == (ending == "return")
+    if notice := {"timeout": "not all were back in time", "force": "was forced"}.get(ending):
+        wait_until(lambda: notice in deployment.ctl("status").output, "the notice names the cause")
+
+
 def test_replica_that_had_crashed_waits_for_a_primary_that_has_stopped(sandbox):
     deployment = Deployment(sandbox, {GROUP: 2}, server_options=["--save", "3600 1"], tolerant=True).start()
     primary, (replica,) = deployment.primary(), deployment.replicas()

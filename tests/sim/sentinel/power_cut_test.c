@@ -3,7 +3,7 @@
  *
  * Safety: the promoted member has the newest files of all that boot in time, however long they load.
  * Availability: the wait ends with the last member's return or at its limit. There is none beside a replica
- * that has kept running, or in a forced failover. */
+ * that has kept following, or in a forced failover. */
 #include "common/base/panic.h"
 #include "sentinel/failover/failover.h"
 #include "sentinel/record/changes.h"
@@ -29,6 +29,7 @@ struct cut {
     enum fate fates[MEMBERS];
     unsigned newest; /* the member with the most data */
     enum failover_kind kind;
+    struct last_heartbeat last;
 };
 
 struct outcome {
@@ -71,8 +72,7 @@ static struct outcome elect(const struct cut *cut) {
     struct outcome result = {.chosen = MEMBERS};
     struct record r = {0};
     make_record(&r);
-    struct failover *f =
-        failover_create(cut->kind, &r, r.groups, unheard, &(struct last_heartbeat){0}, NULL, 0, 0);
+    struct failover *f = failover_create(cut->kind, &r, r.groups, unheard, &cut->last, NULL, 0, 0);
     failover_sentinel_fenced(f, r.sentinels[0].id, r.groups->epoch + 1, 0, 0);
     for (; result.at_s < NEVER_S; result.at_s += STEP_S) {
         for (unsigned i = 0; i < MEMBERS; i++)
@@ -117,7 +117,8 @@ static const char *first_violation(unsigned *number) {
         unsigned n = *number;
         struct cut cut = {{n % FATES, n / FATES % FATES, n / FATES / FATES % FATES},
                           n / combinations % MEMBERS,
-                          n < MEMBERS * combinations ? FAILOVER_UNPLANNED : FAILOVER_FORCED};
+                          n < MEMBERS * combinations ? FAILOVER_UNPLANNED : FAILOVER_FORCED,
+                          {0}};
         if (cut.fates[0] == SURVIVOR || !(has(&cut, PROMPT) || has(&cut, SURVIVOR))) continue;
         const char *found = violation(&cut);
         if (found) return found;
@@ -129,6 +130,29 @@ static void a_group_waits_a_bounded_time_for_its_newest_files(void **state) {
     unsigned number;
     const char *found = first_violation(&number);
     if (found) fail_msg("case %u: %s", number, found);
+}
+
+static void a_survivor_waits_only_if_it_was_cut_off_early(void **state) {
+    static const struct {
+        struct last_heartbeat last;
+        bool waits;
+    } cases[] = {
+        {{.epoch = 1, .offset = 2, .persisted = 2}, true},
+        {{.epoch = 1, .offset = 2, .persisted = 2, .linked = 6}, false}, /* it lags */
+        {{.epoch = 1, .offset = 2, .persisted = 1}, false},              /* it lost its link at the end */
+        {{.epoch = 1, .offset = 2}, false},                              /* a cache, or a new primary */
+        {{.epoch = 0, .offset = 2, .persisted = 2}, false},              /* an earlier primary */
+    };
+    for (unsigned i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        for (enum fate fate = LATE; fate <= GONE; fate++) {
+            struct cut cut = {{fate, SURVIVOR, SURVIVOR}, 0, FAILOVER_UNPLANNED, cases[i].last};
+            struct outcome result = elect(&cut);
+            assert_int_equal(result.at_s > 2 * STEP_S, cases[i].waits);
+            assert_int_equal(result.chosen == 0, cases[i].waits && fate != GONE);
+            assert_int_equal(result.admits_timeout, cases[i].waits && fate == GONE);
+            assert_false(result.hides_wait);
+        }
+    }
 }
 
 static void the_planted_bug_is_found(void **state) {
@@ -143,6 +167,7 @@ static void the_planted_bug_is_found(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_group_waits_a_bounded_time_for_its_newest_files),
+        cmocka_unit_test(a_survivor_waits_only_if_it_was_cut_off_early),
         cmocka_unit_test(the_planted_bug_is_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
