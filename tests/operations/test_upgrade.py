@@ -210,7 +210,7 @@ def test_a_deployment_from_a_file_needs_no_arguments(sandbox):
         client = machine.client(**tls.client_options())
         assert client.info("server")["torc_version"] == VERSION and client.get("key") == b"value"
 
-    assert deployment[0].ctl("check", check=False).returncode == 1  # two zones
+    assert "The loss of the zone" in deployment[0].ctl("check").stdout
     page = "".join(block.commands for block in page_blocks("../reference/upgrades.md", "Restart by hand"))
     sentinel_loop, server_loop = re.findall(r"until \$CTL.*", page)
     sentinel = "%s:%d" % (deployment[0].host, deployment.settings["ports"]["sentinel"])
