@@ -23,9 +23,11 @@ static struct sentinel_host *random_sentinel(struct world *w) {
 
 /* --- processes --- */
 
-/* A crash may destroy a copy of a write, so a shard that has already lost one gets a clean shutdown. */
+/* A crash may destroy a copy of a write, so a shard that has already lost one gets a clean shutdown. Without
+ * acks its servers keep running, because only an operator lets a stopped replica replace lost files. */
 static void crash_server(struct world *w, int server, enum machine_end how) {
-    world_stop_server(w, server, losses_allow_crash(w, world_shard_of(server)) ? how : END_CLEAN);
+    bool may_crash = losses_allow_crash(w, world_shard_of(server));
+    if (may_crash || w->acks) world_stop_server(w, server, may_crash ? how : END_CLEAN);
 }
 
 static void stop_or_start(struct world *w, int server, enum machine_end how) {
