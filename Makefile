@@ -313,6 +313,7 @@ $(OUT)/tests/unit/ctl/layout_test: $(call obj,ctl/deployment/file.c ctl/deployme
 $(OUT)/tests/unit/ctl/layout_test: LIBS += -lyaml
 $(OUT)/tests/unit/ctl/size_text_test: $(call obj,ctl/core/size_text.c)
 $(OUT)/tests/unit/ctl/sizes_test: $(call obj,ctl/deployment/sizes.c)
+$(OUT)/tests/unit/ctl/takeover_progress_test: $(call obj,ctl/core/takeover_progress.c)
 $(OUT)/tests/unit/ctl/whole_sets_test: $(call obj,ctl/scaling/balance.c ctl/scaling/whole_sets.c)
 $(SIM_TESTS) $(PROXY_SIM_TESTS) $(SENTINEL_SIM_TESTS): $(call obj,tests/unit/support/filter.c)
 $(SIM_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(SIM_HELPERS)) $(SERVER_LIB) $(COMMON_LIB)

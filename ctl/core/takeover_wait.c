@@ -3,8 +3,6 @@
 #include "ctl/core/takeover_wait.h"
 #include "common/metrics/info_text.h"
 
-#define SETBACKS_MAX 8 /* for each server; the counters also start again with each phase of a sync */
-
 /* The reply is [group, [[age, text], …]]. Returns an empty slice for a server that does not answer. */
 static struct slice find_info(struct slice reply, const struct member_view *m) {
     struct slice servers = {0};
@@ -67,19 +65,6 @@ bool takeover_observe(struct view *v, struct ctl_link *l, const char *group) {
         if (!observe(v, l, group)) return false;
         if (!has_new_epoch(&v->record, l)) break;
     }
-    return true;
-}
-
-bool takeover_has_advanced(struct takeover_seen *seen, uint64_t progress, unsigned servers) {
-    if (progress == 0 || progress == seen->latest) return false;
-    if (servers > seen->servers_max) seen->servers_max = servers;
-    seen->setbacks += progress < seen->latest;
-    seen->latest = progress;
-    if (progress > seen->highest)
-        seen->highest = progress;
-    else if (seen->setbacks > SETBACKS_MAX * seen->servers_max)
-        return false;
-    seen->advances++;
     return true;
 }
 

@@ -4,20 +4,12 @@
 #define TORC_CTL_TAKEOVER_WAIT_H
 
 #include "ctl/core/ctl.h"
+#include "ctl/core/takeover_progress.h"
 #include "ctl/core/view.h"
 #include "ctl/core/wait.h"
 
 #define TAKEOVER_STALL_MS 600000 /* the limit for work that makes no progress */
 #define TAKEOVER_SAY_MS   5000   /* between two lines of progress */
-
-struct takeover_seen { /* zeroed at first */
-    uint64_t latest, highest;
-    unsigned advances, setbacks, servers_max;
-};
-
-/* Whether the sum of the `progress` of so many servers shows that their work advances. Work that keeps
- * starting again does not. */
-bool takeover_has_advanced(struct takeover_seen *seen, uint64_t progress, unsigned servers);
 
 /* Does view_fetch and view_check, and adds each member's readiness, as takeover_from judges it. Call
  * view_deinit either way. */

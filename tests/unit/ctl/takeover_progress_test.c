@@ -1,5 +1,6 @@
 /* What counts as progress in a wait for a server. */
-#include "ctl/core/takeover_wait.h"
+#include "common/health/takeover.h"
+#include "ctl/core/takeover_progress.h"
 #include "tests/unit/support/test.h"
 
 #define SYNCS "takeover_obstacle:sync\r\nmaster_sync_work_done:"
