@@ -1,5 +1,6 @@
 /* It asks no process, because monitoring runs `check` often. */
 #include "ctl/deployment/placement.h"
+#include "common/sites/standby.h"
 #include "common/sites/zones.h"
 #include "ctl/deployment/layout.h"
 
@@ -25,11 +26,11 @@ static bool process_matches(const struct deployment *d, const struct view *v,
     return !is_barred && is_place_of(&d->machines[p->machine], m->zone, m->site);
 }
 
-static bool group_matches(const struct deployment *d, const struct record_group *g,
+static bool group_matches(const struct deployment *d, const struct record *r, const struct record_group *g,
                           const struct record_home *home) {
     return g->acks == d->acks && record_acks_from(g) == deployment_acks_from(d, home) &&
            is_same(g->home.site, home->site) && g->home.only == home->only &&
-           record_setting_number(g, "quorum", 0) <= d->sentinels / 2 + 1;
+           standby_limit_quorum(r, record_setting_number(g, "quorum", 0)) <= d->sentinels / 2 + 1;
 }
 
 static bool matches(const struct deployment *d, const struct view *v) {
@@ -38,7 +39,7 @@ static bool matches(const struct deployment *d, const struct view *v) {
     bool ok = layout_compute(&l, d, &v->record, &ignored) && !layout_has_changes(&l) &&
               is_same(v->record.standby, d->standby);
     for (unsigned i = 0; ok && i < l.group_count; i++)
-        ok = group_matches(d, &v->record.groups[i], &l.groups[i].home);
+        ok = group_matches(d, &v->record, &v->record.groups[i], &l.groups[i].home);
     for (unsigned i = 0; ok && i < l.process_count; i++)
         ok = process_matches(d, v, &l.processes[i]);
     layout_deinit(&l);
