@@ -181,14 +181,19 @@ static bool copy_settings(struct new_shard *s) {
     return true;
 }
 
+/* A new server is a ready primary until it gets its role. */
+static bool is_ready_replica(struct slice info) {
+    return info_text_is(info, "role", "slave") && takeover_read(info).obstacle == TAKEOVER_READY;
+}
+
 static bool replicas_have_synced(const struct ctl *c, const struct record_group *g) {
     struct ctl_link l;
     bool synced = true;
     ctl_server_link_init(c, &l);
     for (const struct record_member *m = g->members; synced && m < g->members + g->member_count; m++)
-        synced = m == record_primary(g) ||
-                 (!m->away && ctl_link_reach(&l, ADDRESS_OF(m).text, CTL_GIVE_UP_MS) &&
-                  takeover_read(ctl_reply_bytes(ctl_command(&l, "INFO", NULL))).obstacle == TAKEOVER_READY);
+        synced =
+            m == record_primary(g) || (!m->away && ctl_link_reach(&l, ADDRESS_OF(m).text, CTL_GIVE_UP_MS) &&
+                                       is_ready_replica(ctl_reply_bytes(ctl_command(&l, "INFO", NULL))));
     ctl_link_deinit(&l);
     return synced;
 }
