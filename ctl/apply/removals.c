@@ -1,9 +1,11 @@
 /* Whether fewer shards or machines put data at risk: it would not fit, or its copies would be in fewer
  * places. The sizes are estimates. A slot move and a handover each check the real size before they act. */
+#include "common/base/mem.h"
 #include "common/metrics/data_size.h"
 #include "common/metrics/info_text.h"
 #include "ctl/apply/plan.h"
 #include "ctl/core/data_risk.h"
+#include "ctl/scaling/usage.h"
 
 #define USABLE_PERCENT 75 /* of the free memory, for keys that move */
 
@@ -84,9 +86,30 @@ static const struct record_group *recorded(const struct apply *a, unsigned group
     return record_group(&a->view.record, slice_of(a->layout.groups[group].name));
 }
 
+/* The keys of a slot move together, so one shard must have the room for them. */
+static bool has_oversized_slot(struct apply *a, int64_t room_bytes) {
+    const struct record *r = &a->view.record;
+    struct slot_usage *usage = mem_zalloc(sizeof(*usage));
+    bool *leaves = mem_zalloc(r->group_count * sizeof(*leaves));
+    for (unsigned i = 0; i < a->layout.group_count; i++) {
+        const struct record_group *g = recorded(a, i);
+        if (g) leaves[g - r->groups] = a->layout.groups[i].state == LAYOUT_LEAVES;
+    }
+    if (!usage_read_data(usage, a->c, r, leaves)) a->c->error[0] = '\0'; /* the removal measures again */
+    unsigned slot = 0;
+    while (slot < SLOTS_COUNT && usage->bytes[slot] <= (double)room_bytes)
+        slot++;
+    if (slot < SLOTS_COUNT)
+        plan_note(&a->notices,
+                  "The keys of slot %u may not fit into any remaining shard. Raise the memory first.", slot);
+    mem_free(leaves);
+    mem_free(usage);
+    return slot < SLOTS_COUNT;
+}
+
 static bool are_fewer_shards_risky(struct apply *a) {
     const struct layout *l = &a->layout;
-    int64_t room_bytes = 0, moved_bytes = 0;
+    int64_t room_bytes = 0, largest_room_bytes = 0, moved_bytes = 0;
     for (unsigned i = 0; i < l->group_count; i++) {
         bool leaves = l->groups[i].state == LAYOUT_LEAVES;
         if (leaves && recorded(a, i) == NULL) continue;
@@ -94,10 +117,13 @@ static bool are_fewer_shards_risky(struct apply *a) {
         if (size.used_bytes == 0) return true;
         moved_bytes += leaves ? size.data_bytes : 0;
         room_bytes += leaves ? 0 : size.capacity_bytes - size.used_bytes;
+        if (!leaves)
+            raise_to(&largest_room_bytes, (size.capacity_bytes - size.used_bytes) / 100 * USABLE_PERCENT);
         for (unsigned heir = 0; leaves && heir < l->group_count; heir++)
             if (l->groups[heir].state != LAYOUT_LEAVES && loses_places(a, recorded(a, i), heir)) return true;
     }
-    if (moved_bytes <= room_bytes / 100 * USABLE_PERCENT) return false;
+    if (moved_bytes <= room_bytes / 100 * USABLE_PERCENT)
+        return moved_bytes > largest_room_bytes && has_oversized_slot(a, largest_room_bytes);
     plan_note(&a->notices, "The remaining shards may not have the memory for all keys.");
     return true;
 }

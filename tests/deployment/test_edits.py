@@ -146,6 +146,16 @@ def test_fewer_shards_and_machines_need_shrink_only_for_a_risk(sandbox):
     assert machine.client().dbsize() == len(KEYS)
 
 
+def test_a_removal_does_not_begin_if_a_slot_fits_no_shard(sandbox):
+    d, machine = start(sandbox, shards=3, sentinels=1, options={"maxmemory": "24mb", "save": ""})
+    for tag, batches in ("b", 34), ("c", 34), ("a", 68):
+        for batch in range(batches):
+            machine.client().mset({"{%s}%d:%d" % (tag, batch, i): os.urandom(4000) for i in range(50)})
+    edit(d, shards=2)
+    output = machine.ctl("--yes", "apply", check=False).stdout
+    assert "slot 15495 may not fit" in output and "nothing was changed" in output, output
+
+
 def test_idle_servers_can_get_much_less_memory(sandbox):
     d, machine = start(sandbox, shards=3, memory="16gb")
     edit(d, memory="90mb")
