@@ -4,6 +4,7 @@
 #include "common/health/operations.h"
 #include "common/io/io_file.h"
 #include "common/metrics/info_text.h"
+#include "common/protocol/errors.h"
 #include "ctl/apply/apply.h"
 #include "ctl/apply/loans.h"
 #include "ctl/apply/users.h"
@@ -29,6 +30,8 @@ static bool may_pass(const struct apply *a) {
 static bool is_shown(const struct up_report *r, const struct finding *f) {
     const struct record_group *g = record_group(&r->view->record, slice_of(f->group));
     if (f->kind == FINDING_NOTICE) return g && record_setting(g, RECORD_POSSIBLE_LOSS);
+    if (g && g->member_count == 1 && error_is(slice_of(f->text), ERROR_FOUND_NO_REPLICA))
+        return r->machine->deployment->replicas != 0;
     return r->machine->deployment->replicas || f->kind == FINDING_NOT_SERVING ||
            (f->kind == FINDING_PROBLEM && (g || r->view->record.sentinel_count > 1));
 }
