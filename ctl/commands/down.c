@@ -13,6 +13,7 @@
 #include "ctl/deployment/folder_changes.h"
 #include "ctl/deployment/included_limits.h"
 #include "ctl/deployment/includes.h"
+#include "ctl/deployment/placed_snapshots.h"
 #include "ctl/deployment/running.h"
 #include <errno.h>
 #include <unistd.h>
@@ -190,8 +191,11 @@ static bool stop(struct down *d) {
     included_limits_note(&d->machine);
     if (!make_caches_save(d) || (!d->is_all && !down_hand_over(&d->running, d->is_forced))) return false;
     if (!d->is_all && !d->is_forced) down_warn(&d->running);
-    return machine_stop_kind(&d->machine, PROCESS_PROXY) && halt(d, PROCESS_PROXY, false) &&
-           halt_servers(d) && (!d->is_all || halt(d, PROCESS_SENTINEL, false)) && machine_stop(&d->machine);
+    bool ok = machine_stop_kind(&d->machine, PROCESS_PROXY) && halt(d, PROCESS_PROXY, false) &&
+              halt_servers(d) && (!d->is_all || halt(d, PROCESS_SENTINEL, false)) &&
+              machine_stop(&d->machine);
+    if (ok) placed_snapshots_note(&d->machine);
+    return ok;
 }
 
 /* A stopping primary hands over whatever runs on it, so the operator is asked here. Returns whether any does.

@@ -22,6 +22,7 @@
 #include "ctl/deployment/history.h"
 #include "ctl/deployment/locate.h"
 #include "ctl/deployment/ownership.h"
+#include "ctl/deployment/placed_snapshots.h"
 #include "ctl/deployment/relocate.h"
 #include "ctl/deployment/retire.h"
 #include "ctl/deployment/units.h"
@@ -271,7 +272,8 @@ static int run_up(struct up *u, const struct up_options *options, int64_t timeou
                  (m->runner == &children_runner && !options->detach && !children_have_parent(m));
     if ((options->is_new && !existence_forget(m)) || (stays && !children_stay_in_foreground(m)) ||
         !relocate_prepare(m, &u->layout, &u->history) || !read_folder(u, options->is_new) ||
-        !up_passwords_prepare(m, &u->layout, u->resets_passwords) || !machine_resume(m, &u->layout))
+        !up_passwords_prepare(m, &u->layout, u->resets_passwords) || !placed_snapshots_keep(m) ||
+        !machine_resume(m, &u->layout))
         return ctl_fail("up", u->c->error);
     return up_step_until_done(u, take_step, timeout_ms, stays);
 }

@@ -122,3 +122,25 @@ def test_the_default_outlives_an_apply_of_an_earlier_release(sandbox, latest_rel
     assert "Ready" in machine.up() and has_aof(machine)
     apply(deployment)
     wait_until(lambda: "aof-default" in machine.ctl("export").stdout, "the record has the default again")
+
+
+def test_up_keeps_and_names_a_snapshot_that_it_does_not_load(sandbox):
+    _, machine = start(sandbox)
+    machine.ctl("down")
+    (snapshot,) = machine.folder.glob("*/dump.rdb")
+    earlier = snapshot.read_bytes()
+    snapshot.write_bytes(earlier)  # as in a copied folder
+    assert "not loaded" not in machine.up()
+    machine.client().flushall()
+    crash(machine)
+    assert "not loaded" not in machine.up()
+    machine.ctl("down")
+    snapshot.write_bytes(earlier)
+    machine.ctl("down")
+    output = machine.up()
+    (kept,) = snapshot.parent.glob("not-loaded-*.rdb")
+    assert "not loaded" in output and "import %s" % kept in output
+    machine.ctl("down")
+    assert "not loaded" not in machine.up()
+    machine.ctl("--yes", "import", str(kept))
+    assert machine.client().get("key") == b"value"
