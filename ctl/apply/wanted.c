@@ -75,10 +75,8 @@ static void add_aof_default(struct apply *a, const struct layout_process *p, str
     } else if (applies && has_value(a, p, "appendonly", "no")) {
         plan_note(&a->notices,
                   "This deployment has no append-only file, unlike a new one. A crash can lose the writes "
-                  "since the last "
-                  "snapshot%s. To turn it on, put 'appendonly: yes' under 'options' in %s, and run 'torc-ctl "
-                  "apply'. "
-                  "'appendonly: no' ends this notice.",
+                  "since the last snapshot%s. To turn it on, put 'appendonly: yes' under 'options' in %s, "
+                  "and apply that edit. 'appendonly: no' ends this notice.",
                   a->layout.group_count > 1 ? ", and saved data that has moved between shards" : "",
                   a->d->path);
     }
