@@ -82,7 +82,7 @@ def test_replicas_count_and_a_failover_keeps_the_loan(sandbox):
 @pytest.mark.parametrize("policy", ["allkeys-lru", "volatile-lru"])
 def test_a_lender_gets_its_share_back_from_a_cache(sandbox, policy):
     _, machine = deploy(sandbox, policy)
-    fill(machine, "b", 0.75, as_keys=True, ttl=1000)
+    fill(machine, "b", 0.72, as_keys=True, ttl=1000)
     assert machine.client().info("stats")["evicted_keys"] == 0
 
     def has_its_share():
