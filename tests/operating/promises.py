@@ -19,7 +19,7 @@ from .world import UP, Violation, require
 ONLY_SHOWS = ("status", "check", "watch", "top", "compare")
 ACCEPTS_LOSS = re.compile(r"--new|failover \S+ --force|abandon|recover|takeover|accept")
 # Advice for a machine that is gone for good, which is never the case here.
-GIVES_UP = re.compile(r"remove|acks|cancel")
+GIVES_UP = re.compile(r"remove|acks|cancel|slots|transactions resolve")
 # The operator has no more cores, and cannot undelete a folder.
 NOT_AN_OPTION = re.compile(r".*machine's cores.*|To bring the files back.*?\. ")
 # Problems that the file itself asks for, so that no wait and no advice ends them.
