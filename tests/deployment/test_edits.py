@@ -34,8 +34,9 @@ def new_password(d):
 
 
 def new_tls(d):
-    d.tls = Certificates(d.sandbox.folder / "tls", "ec")
-    d.settings["tls"] = {"cert-file": d.tls.path("node.crt"), "key-file": d.tls.path("node.key"), "ca-cert-file": d.tls.path("ca.crt")}
+    tls = Certificates(d.sandbox.folder / "tls", "ec")
+    d.tls_options = tls.client_options()
+    d.settings["tls"] = {"cert-file": tls.path("node.crt"), "key-file": tls.path("node.key"), "ca-cert-file": tls.path("ca.crt")}
 
 
 EDITS = {"address": new_address, "ports": new_ports, "password": new_password, "tls": new_tls, "shards": setting(shards=2),
@@ -58,7 +59,7 @@ def test_two_edits_work_or_stop_nothing(sandbox, pair):
         machine.up()
     machine.ctl("--yes", "apply", "--force")
     assert is_ready(machine.up())
-    assert machine.client(**(d.tls.client_options() if "tls" in pair else {})).mget(*KEYS) == list(KEYS.values())
+    assert machine.client(**getattr(d, "tls_options", {})).mget(*KEYS) == list(KEYS.values())
 
 
 def test_a_state_that_cannot_work_is_refused(sandbox):
