@@ -11,7 +11,6 @@
 #include "ctl/commands/down_warning.h"
 #include "ctl/deployment/edits.h"
 #include "ctl/deployment/folder_changes.h"
-#include "ctl/deployment/included_limits.h"
 #include "ctl/deployment/includes.h"
 #include "ctl/deployment/placed_snapshots.h"
 #include "ctl/deployment/running.h"
@@ -188,7 +187,7 @@ static bool halt_servers(struct down *d) {
 }
 
 static bool stop(struct down *d) {
-    included_limits_note(&d->machine);
+    machine_note_included_limits(&d->machine);
     if (!make_caches_save(d) || (!d->is_all && !down_hand_over(&d->running, d->is_forced))) return false;
     if (!d->is_all && !d->is_forced) down_warn(&d->running);
     bool ok = machine_stop_kind(&d->machine, PROCESS_PROXY) && halt(d, PROCESS_PROXY, false) &&

@@ -103,6 +103,12 @@ bool machine_try_options(struct machine *m, const struct layout *l, const struct
  * ones could cost data. */
 void machine_keep_limits(const struct machine *m, const struct layout *l, const struct layout_process *p,
                          struct buf *old, struct deployment_options *options);
+/* Included files are edited in place, so no former configuration has their old values. `down` notes the
+ * limits and the persistence of the running servers instead. */
+void machine_note_included_limits(struct machine *m);
+/* Appends the noted values that included lines would lower. Deletes the note once it is not needed. */
+void machine_keep_included_limits(const struct machine *m, const struct local_process *server,
+                                  struct deployment_options *options);
 /* Writes the configuration of this machine's processes, whether they stay, join or leave, starts those that
  * do not run, and waits until they answer. A taken port fails it before anything starts. */
 bool machine_start(struct machine *m, const struct layout *l);

@@ -6,7 +6,6 @@
 #include "common/conf/conf_managed.h"
 #include "common/io/io_private_file.h"
 #include "ctl/deployment/history.h"
-#include "ctl/deployment/included_limits.h"
 #include "ctl/deployment/includes.h"
 #include "ctl/deployment/machine.h"
 
@@ -108,7 +107,7 @@ void machine_keep_limits(const struct machine *m, const struct layout *l, const 
     struct local_process local;
     if (p->kind != PROCESS_SERVER) return;
     machine_process(m, p->kind, p->port, &local);
-    included_limits_keep(m, &local, options);
+    machine_keep_included_limits(m, &local, options);
     if (m->is_file_accepted || is_file_applied(m)) return;
     if (p->state != LAYOUT_JOINS) {
         keep_limit(m, l, "maxmemory", limit_bytes, old, options);

@@ -1,9 +1,9 @@
 /* The note is a file in the server's folder, with lines as in a configuration. */
-#include "ctl/deployment/included_limits.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/io/io_private_file.h"
 #include "ctl/deployment/includes.h"
+#include "ctl/deployment/machine.h"
 #include <stdio.h>
 #include <unistd.h>
 
@@ -21,7 +21,7 @@ static void ask_values(struct ctl_link *link, struct buf *out) {
     buf_deinit(&value);
 }
 
-void included_limits_note(struct machine *m) {
+void machine_note_included_limits(struct machine *m) {
     if (m->index < 0 || deployment_option(m->deployment, PROCESS_SERVER, "include") == NULL) return;
     struct processes list = machine_list_folders(m);
     struct ctl_link link;
@@ -71,8 +71,8 @@ static const char *value_to_judge(const struct deployment *d, const struct deplo
     return included_value(d, all, name);
 }
 
-void included_limits_keep(const struct machine *m, const struct local_process *server,
-                          struct deployment_options *options) {
+void machine_keep_included_limits(const struct machine *m, const struct local_process *server,
+                                  struct deployment_options *options) {
     struct deployment_options all = {0};
     struct buf note = {0}, former = {0};
     char path[PATH_MAX + sizeof(NOTE_NAME)];
