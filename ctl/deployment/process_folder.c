@@ -10,6 +10,7 @@
 
 #define STATE_FILES    3
 #define STATE_NAME_MAX 32
+#define GUARD_PORT     "# server: port "
 
 static bool read_file(const struct machine *m, struct process_folder *f, const char *name, struct buf *out) {
     buf_clear(out);
@@ -90,11 +91,27 @@ const struct process_folder *process_folders_find(const struct process_folders *
     return NULL;
 }
 
+/* A server recognizes torc.guard by its port or its dbfilename (server/guard/state_file.h), and one edit can
+ * change both. The file names both ports until the server next writes it. */
+static bool add_port_to_guard(struct machine *m, const struct process_folder *f, uint16_t port) {
+    struct buf text = {0};
+    int error = io_private_file_read(m->ctl->link.io, f->local.folder, "torc.guard", &text);
+    bool ok = error == 0 || error == ENOENT ||
+              ctl_error(m->ctl, "cannot read %s/torc.guard: %s", f->local.folder, strerror(error));
+    if (error == 0 && strstr(buf_cstr(&text), "\n" GUARD_PORT)) {
+        buf_printf(&text, GUARD_PORT "%u\n", port);
+        ok = machine_write(m, f->local.folder, "torc.guard", buf_slice(&text));
+    }
+    buf_deinit(&text);
+    return ok;
+}
+
 /* The state files have both names until the folder's new name is durable. */
 bool process_folder_rename(struct machine *m, struct process_folder *f, uint16_t port) {
     struct local_process to;
     char old[STATE_NAME_MAX], new[STATE_NAME_MAX];
     must(port != f->local.port && f->local.kind != PROCESS_PROXY);
+    if (f->local.kind == PROCESS_SERVER && !add_port_to_guard(m, f, port)) return false;
     machine_process(m, f->local.kind, port, &to);
     int parent = open(m->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
         fd = open(f->local.folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

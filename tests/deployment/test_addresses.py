@@ -123,6 +123,18 @@ def test_new_ports(sandbox, goes_down):
     assert places(deployment) == {id_: "%s:%d" % (at.split(":")[0], int(at.split(":")[1]) + 1) for id_, at in before.items()}
 
 
+@pytest.mark.parametrize("appendonly", ["yes", "no"])
+def test_new_ports_and_a_new_dbfilename_in_one_edit(sandbox, appendonly):
+    deployment = start(sandbox, machines=1, options={"appendonly": appendonly})
+    ids = set(places(deployment))
+    deployment.settings["ports"]["server"] += 1
+    deployment.settings["options"]["dbfilename"] = "shop"
+    deployment.write()
+    assert "Ready" in deployment[0].ctl("up", "--detach", "--timeout", 12).stdout
+    assert set(places(deployment)) == ids
+    assert_served(deployment)
+
+
 def test_a_second_file_does_not_take_the_folder(sandbox):
     deployment = start(sandbox, machines=1)
     machine, pids = deployment[0], deployment[0].pids()
