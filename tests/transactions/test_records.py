@@ -161,6 +161,7 @@ def test_a_lock_survives_a_full_sync_and_a_promotion(sandbox):
     wait_for_locks(replica)
     syncs = primary.info("stats")["sync_full"]
     replica.kill()
+    (replica.folder / "dump.rdb").unlink()  # or it would go on with a partial sync
     replica.start()
     wait_until(lambda: replica.follows(primary) and primary.info("stats")["sync_full"] > syncs, "the replica has had a full sync")
     wait_for_locks(replica)
