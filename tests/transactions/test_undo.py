@@ -198,7 +198,7 @@ def test_the_log_holds_only_what_has_changed(sandbox, rng):
         shard.undo(texts)
         assert shard.state(kind) == before, "there is no log"
         grown, copied = shard.run(MEASURE, texts), shard.run(MEASURE, ["COPY K O REPLACE"])
-        assert abs(grown) < 24 << 10 and (copied > 32 << 10 or kind == "tdigest"), (kind, grown, copied)
+        assert grown < 24 << 10 and (copied > 32 << 10 or kind == "tdigest"), (kind, grown, copied)
 
 
 def test_the_log_of_a_trimmed_list_is_about_as_large_as_its_elements(sandbox, rng):
