@@ -175,7 +175,7 @@ static int string_match(lua_State *L) {
 
 #define SCAN_INPUT_BYTES offsetof(struct pattern_scan, found)
 
-/* Upvalues: the program and the subject, to keep them alive, and the input fields of their scan. */
+/* Upvalues: the subject and the program, to keep them alive, and the input fields of their scan. */
 static int resume_scan(lua_State *L) {
     struct pattern_scan scan;
     void *saved = lua_touserdata(L, lua_upvalueindex(3));
@@ -190,6 +190,7 @@ static int string_gmatch(lua_State *L) {
     scan_arguments(L, &scan, false);
     scan.pattern = push_pattern(L, false);
     lua_pushvalue(L, 1);
+    lua_insert(L, -2); /* upvalues.c takes a closure that begins with userdata for a constant */
     memcpy(lua_newuserdata(L, SCAN_INPUT_BYTES), &scan, SCAN_INPUT_BYTES);
     lua_pushcclosure(L, resume_scan, 3);
     return 1;
