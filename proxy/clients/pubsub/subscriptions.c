@@ -28,6 +28,7 @@
 #include "common/metrics/info_text.h"
 #include "common/resp/resp_reply.h"
 #include "common/sites/channels.h"
+#include "proxy/clients/celery.h"
 #include "proxy/clients/pubsub/subscriber_counts.h"
 #include "proxy/clients/pubsub/subscriptions_int.h"
 #include "proxy/clients/routing/redirect.h"
@@ -118,14 +119,8 @@ bool channel_needs_shard(struct subscriptions *s, const struct channel *ch, uint
     return servers_has_slots(servers, shard);
 }
 
-/* A Celery worker that loses one of these subscriptions abandons its pending pop, and with it a job. It does
- * nothing about the messages that it has missed. */
-static bool is_of_celery_worker(const struct channel *ch) {
-    static const char *const patterns[] = {"/*.celery.pidbox", "/*.celeryev/worker.[*]"};
-    struct slice name = name_of(ch);
-    for (size_t i = 0; ch->kind == KIND_PATTERN && i < sizeof(patterns) / sizeof(patterns[0]); i++)
-        if (glob_match(patterns[i], strlen(patterns[i]), name.ptr, name.len, false)) return true;
-    return false;
+static bool survives_gaps(const struct channel *ch) {
+    return ch->kind == KIND_PATTERN && celery_is_worker_pattern(name_of(ch));
 }
 
 /* The shard's primary may have published while this thread was not listening. */
@@ -134,8 +129,7 @@ static void report_gap(struct subscriptions *s, const struct upstream *u) {
     struct slice key;
     void *ch;
     for (size_t cursor = 0; shard != TOPOLOGY_NONE && map_next(&s->channels, &cursor, &key, &ch);)
-        if (channel_needs_shard(s, ch, shard) && !is_of_celery_worker(ch))
-            subscribers_disconnect(s, ch, u->bit);
+        if (channel_needs_shard(s, ch, shard) && !survives_gaps(ch)) subscribers_disconnect(s, ch, u->bit);
 }
 
 /* The rest of a `lost` push (server/pubsub/ordering.h). */

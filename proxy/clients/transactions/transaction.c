@@ -9,6 +9,7 @@
 #include "common/base/panic.h"
 #include "common/commands/key_search.h"
 #include "common/connection/fieldsets.h"
+#include "proxy/clients/celery.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
@@ -694,12 +695,6 @@ static void show_queued(const struct client *c, const struct transaction *t,
     buf_deinit(&room);
 }
 
-/* Celery records the job that it has taken in this way, on a connection that never pops. An error for its
- * acknowledgement there would make it reconnect, and drop the reply to its next pop. */
-static bool records_job(const struct transaction *t) {
-    return t->count == 2 && queued_of(t)[0].spec->id == CMD_ZADD && queued_of(t)[1].spec->id == CMD_HSET;
-}
-
 /* Returns false, after replying, if the commands cannot run in their order. */
 static bool plan_phases(struct client *c, struct transaction *t) {
     const struct queued *misfit = phases_assign(queued_of(t), t->count, is_conditional(t));
@@ -798,7 +793,7 @@ static void begin_exec(struct client *c, const struct command_spec *spec) {
     t->retry.serial = t->whole->serial;
     t->begun_us = io_now_us(c->thread->io);
     client_queue(c, t->whole, t->texts.len + t->exec.len);
-    if (records_job(t)) {
+    if (t->count == 2 && celery_records_job(queued_of(t)[0].spec, queued_of(t)[1].spec)) {
         c->flags |= CLIENT_WORKER;
         c->awaits_jobs = true;
     }
