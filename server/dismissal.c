@@ -52,10 +52,6 @@ static bool must_leave(const struct dismissal_parts *p, const struct session *s,
     return is_demotion || !only_listens(s);
 }
 
-static bool serves_sentinel_mode(const struct dismissal_parts *p) {
-    return !cluster_enabled(p->cluster) || *cluster_only_shard_flag(p->cluster);
-}
-
 static void visit(void *parts, struct session *s) {
     const struct dismissal_parts *p = parts;
     if (must_leave(p, s, repl_is_replica(p->repl))) net_session_dismiss(s);
@@ -67,7 +63,8 @@ static void visit_again(void *parts, struct session *s) {
 
 static void on_repeat(struct io_timer *timer) {
     struct dismissal_parts *p = &LIST_OWNER(timer, struct dismissal, repeat)->parts;
-    if (repl_is_replica(p->repl) && serves_sentinel_mode(p)) net_each_session(p->net, visit_again, p);
+    if (repl_is_replica(p->repl) && cluster_serves_sentinel_mode(p->cluster))
+        net_each_session(p->net, visit_again, p);
 }
 
 void dismissal_init(struct dismissal *d, const struct dismissal_parts *parts) {
@@ -81,7 +78,7 @@ void dismissal_deinit(struct dismissal *d) {
 
 void dismissal_run(struct dismissal *d) {
     struct dismissal_parts *p = &d->parts;
-    if (!serves_sentinel_mode(p)) return;
+    if (!cluster_serves_sentinel_mode(p->cluster)) return;
     net_each_session(p->net, visit, p);
     if (repl_is_replica(p->repl)) io_timer_set(p->io, &d->repeat, io_now_us(p->io) + REPEAT_US);
 }

@@ -18,6 +18,7 @@
 #include "common/base/panic.h"
 #include "common/commands/across.h"
 #include "server/cluster/cluster_int.h"
+#include "server/cluster/only_shard.h"
 #include "server/exec/silent_close.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/proxy_session.h"
@@ -139,8 +140,7 @@ static bool follows_redirects(const struct cluster *c, const struct call *call) 
 }
 
 static bool is_dismissed(const struct cluster *c, const struct session *s) {
-    return s->id < c->dismissed_below_id &&
-           !(s->flags & (SESSION_INTERNAL | SESSION_PEER | SESSION_REDIRECTS)) && !proxy_session_is(s);
+    return s->id < c->dismissed_below_id && cluster_closes_instead_of_error(s);
 }
 
 /* --- while slots move --- */

@@ -17,7 +17,6 @@
 #include "server/cluster/only_shard.h"
 #include "server/coordination/guard/guard_int.h"
 #include "server/exec/silent_close.h"
-#include "server/keyspace/request/proxy_session.h"
 #include "server/keyspace/state/inherited_watches.h"
 
 #define DISMISSAL_US 50000 /* minimum delay before clients are disconnected; the proxy never is */
@@ -111,14 +110,14 @@ static void dismiss_clients_soon(struct guard *g, bool replaced) {
 
 static const char *close_blocked_client(void *owner, const struct call *call) {
     struct session *s = call->session;
-    if (proxy_session_is(s) || s->flags & (SESSION_INTERNAL | SESSION_PEER | SESSION_REDIRECTS)) return NULL;
+    if (!cluster_closes_instead_of_error(s)) return NULL;
     silent_close(s);
     return "UNBLOCKED this server is no longer the primary"; /* ends the wait, but is not sent */
 }
 
 /* Workers in Sentinel mode exit at the UNBLOCKED of a demotion, but reconnect after a disconnect. */
 static void dismiss_blocked_clients(struct guard *g) {
-    if (!cluster_enabled(g->parts.cluster) || *cluster_only_shard_flag(g->parts.cluster))
+    if (cluster_serves_sentinel_mode(g->parts.cluster))
         exec_refuse_waiting(g->parts.exec, close_blocked_client, NULL);
 }
 
