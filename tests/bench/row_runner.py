@@ -65,16 +65,15 @@ def check_replies(row: Row, title: str, report: Report) -> None:
 
 class Runner:
     """Torc, the peers and the floor, with or without hash slots. `baseline` is a second Torc."""
+    times_turns = True
 
     def __init__(self, kinds: list[str], cluster: bool, window_ms: float, stack: contextlib.ExitStack) -> None:
         self.window_ns = window_ms * 1e6
         self.sequence = 0
         self.commands = rowlib.built_commands()
-        self.servers = {kind: stack.enter_context(b.Server(kind, options=self.options(kind, cluster))) for kind in kinds}
-        self.clients = {kind: stack.enter_context(contextlib.closing(self.servers[kind].client())) for kind in kinds if kind != "ok"}
         self.cores = sorted(os.sched_getaffinity(0))
-        for server in self.servers.values():
-            server.pin_main_thread(self.cores[0])
+        self.servers = {kind: self.start(kind, cluster, stack) for kind in kinds}
+        self.clients = {kind: stack.enter_context(contextlib.closing(b.Client(self.servers[kind].port))) for kind in kinds if kind != "ok"}
         os.sched_setaffinity(0, {self.cores[-1]})  # the generator inherits it
         stack.callback(os.sched_setaffinity, 0, self.cores)
         if cluster:
@@ -82,6 +81,11 @@ class Runner:
                 client.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
             b.wait_until(lambda: all(b"cluster_state:ok" in client.call("CLUSTER", "INFO") for client in self.clients.values()),
                          "the servers serve their slots")
+
+    def start(self, kind: str, cluster: bool, stack: contextlib.ExitStack) -> Any:
+        server = stack.enter_context(b.Server(kind, options=self.options(kind, cluster)))
+        server.pin_main_thread(self.cores[0])
+        return server
 
     @staticmethod
     def options(kind: str, cluster: bool) -> list[str]:
@@ -169,16 +173,21 @@ class Runner:
         """One server's part of a round. The report also has the CPU time of `before`, and Torc's statistics."""
         before, after = (row.data.expand(row.attributes.get(step, "")) for step in ("before", "after"))
         before_ns = self.send(kind, before, shape.cycles + shape.primer, sequence)
-        if kind == "torc":
+        if kind == "torc" and self.times_turns:
             self.clients[kind].call("CONFIG", "RESETSTAT")
         report = self.load(kind, row, shape, sequence) | {"before_ns": before_ns}
-        if kind == "torc":
+        if kind == "torc" and self.times_turns:
             report |= self.clients[kind].info("stats") | self.clients[kind].info("debug")
         check_replies(row, self.servers[kind].title, report)
         self.send(kind, after, shape.cycles + shape.primer, sequence)
         if "refill" in row.attributes:
             self.fill(kind, row.data)
         return report
+
+    def trial(self, kind: str, row: Row, shape: Shape) -> tuple[float, int]:
+        """The ns that a cycle takes of a window, and the bytes of its replies."""
+        report = self.window(kind, row, shape, self.advance(row, shape))
+        return max(report["server_cpu_ns"], report["before_ns"] / 2, 1) / shape.cycles, report["bytes_received"] // shape.cycles
 
     def begin(self, row: Row) -> Measurement:
         """Finds the load that fills a window, by growing trials on a peer. A trial of few requests mostly shows the cost
@@ -187,9 +196,8 @@ class Runner:
         doubted = False
         while "refill" not in row.attributes:
             trial = result.shape
-            report = self.window(result.kinds[-1], row, trial, self.advance(row, trial))
-            cost_ns = max(report["server_cpu_ns"], report["before_ns"] / 2, 1) / trial.cycles
-            result.shape = shape_for(cost_ns, report["bytes_received"] // trial.cycles, self.window_ns)
+            cost_ns, reply_bytes = self.trial(result.kinds[-1], row, trial)
+            result.shape = shape_for(cost_ns, reply_bytes, self.window_ns)
             if result.shape.cycles <= 3 * trial.cycles:
                 if doubted or result.shape.pipeline > 1 or cost_ns > SLOW_NS:
                     break
@@ -208,12 +216,13 @@ class Runner:
         torc, sizes = reports["torc"], {kind: report["bytes_received"] // shape.cycles for kind, report in reports.items()}
         if max(sizes.values()) > SIZES_TOLERANCE * min(sizes.values()) + 2 and not row.has("allow", "sizes"):
             raise b.BenchError(f"the servers' replies differ in size: {sizes}; if that is right, add 'allow sizes'")
-        if not {"handover", "subscribers"} & set(row.attributes):
+        if "ok" in self.servers and not {"handover", "subscribers"} & set(row.attributes):
             canned = f"CANNED {torc['bytes_sent'] // shape.cycles} {torc['requests'] // shape.cycles} {min(sizes.values())}"
             reports["ok"] = self.load("ok", row, shape, sequence, canned)
         if all(report["server_cpu_ns"] for report in reports.values()):  # a guest kernel may book a whole short window as stolen
             result.rounds.append({kind: report["server_cpu_ns"] / shape.cycles for kind, report in reports.items()})
-        result.turn_us = max(result.turn_us, int(torc["turn_max_cpu_usec"]))
+        if self.times_turns:
+            result.turn_us = max(result.turn_us, int(torc["turn_max_cpu_usec"]))
 
     def finish(self, result: Measurement) -> None:
         if result.turn_us > LONG_TURN_US:
