@@ -22,14 +22,19 @@ static void fill(struct machine *m) {
     mem_account_enter(outside);
 }
 
+static struct sim_world *start_filled(struct machine *m) {
+    struct sim_world *sim = sim_create(&(struct sim_config){.seed = 1});
+    machine_init(m, sim, 1, 7000);
+    machine_start(m, 1, NULL, (const char *const[]){"--appendonly", "no", NULL});
+    sim_run_until(sim, sim_now_us(sim) + 1000000);
+    fill(m);
+    return sim;
+}
+
 /* Notes the compressed bytes after each step. */
 static void run_world(uint64_t history[STEPS]) {
-    struct sim_world *sim = sim_create(&(struct sim_config){.seed = 1});
     struct machine m;
-    machine_init(&m, sim, 1, 7000);
-    machine_start(&m, 1, NULL, (const char *const[]){"--appendonly", "no", NULL});
-    sim_run_until(sim, sim_now_us(sim) + 1000000);
-    fill(&m);
+    struct sim_world *sim = start_filled(&m);
     const struct compression *c = &m.server->compression;
     for (int i = 0; i < STEPS; i++) {
         sim_run_until(sim, sim_now_us(sim) + STEP_US);
@@ -50,8 +55,28 @@ static void strings_are_compressed_after_ten_seconds_and_the_same_way_each_time(
     assert_memory_equal(first, second, sizeof(first));
 }
 
+static void gaps_between_requests_do_not_raise_the_share_of_the_thread(void **state) {
+    struct machine m;
+    struct sim_world *sim = start_filled(&m);
+    struct compression *c = &m.server->compression;
+    uint64_t commands = 0;
+    c->parts.commands = &commands;
+    while (c->dictionary_count == 0 || dictionary_values(c->dictionaries[0]) < KEYS / 10) {
+        commands++;
+        sim_run_until(sim, sim_now_us(sim) + 500);
+        assert_in_range(c->percent, 0, 12);
+        assert_in_range(commands, 1, 100000);
+    }
+    sim_run_until(sim, sim_now_us(sim) + 10000);
+    assert_int_equal(c->percent, 50);
+    machine_stop(&m, END_CLEAN);
+    machine_deinit(&m);
+    sim_destroy(&sim);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(strings_are_compressed_after_ten_seconds_and_the_same_way_each_time)};
+        cmocka_unit_test(strings_are_compressed_after_ten_seconds_and_the_same_way_each_time),
+        cmocka_unit_test(gaps_between_requests_do_not_raise_the_share_of_the_thread)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -15,6 +15,7 @@
 #define SLICE_US         200
 #define BUSY_PERCENT     12 /* of the thread, while commands run */
 #define IDLE_PERCENT     50
+#define IDLE_AFTER_US    2000 /* the gap between two requests of a steady load is no idleness */
 #define STEPS_UNMEASURED 64
 
 static const struct conf_choice modes[] = {
@@ -44,19 +45,22 @@ static int64_t run_steps(struct compression *c, int64_t budget_us) {
     return took_us;
 }
 
-static void run_piece(struct compression *c, int percent, int64_t requests_us) {
-    struct share_rate rate = {percent, SLICE_US};
+static int present_percent(struct compression *c, int64_t now_us) {
+    if (*c->parts.commands != c->ran_commands) c->busy_until_us = now_us + IDLE_AFTER_US;
+    c->ran_commands = *c->parts.commands;
+    return now_us < c->busy_until_us ? BUSY_PERCENT : IDLE_PERCENT;
+}
+
+static void run_piece(struct compression *c, int64_t requests_us) {
     int64_t now = rounds_now_us(c);
+    struct share_rate rate = {present_percent(c, now), SLICE_US};
     int64_t piece_us = share_piece_us(&c->share, rate, now, c->parts.measured ? requests_us : SLICE_US);
     share_spend(&c->share, rate, now, run_steps(c, piece_us));
-    if (rounds_have_steps(c))
-        c->percent = *c->parts.commands == c->ran_commands ? IDLE_PERCENT : BUSY_PERCENT;
-    c->ran_commands = *c->parts.commands;
+    if (rounds_have_steps(c)) c->percent = rate.percent;
 }
 
 static void compression_run_slice(struct compression *c, int64_t requests_us) {
     int64_t now = rounds_now_us(c);
-    int percent = c->percent ? c->percent : BUSY_PERCENT;
     c->percent = 0;
     c->next_us = now + num_clamp(c->period_us, 1, ROUNDS_LOOK_US);
     rounds_check_scope(c);
@@ -73,7 +77,7 @@ static void compression_run_slice(struct compression *c, int64_t requests_us) {
         c->next_us = now;
         return;
     }
-    run_piece(c, percent, requests_us);
+    run_piece(c, requests_us);
 }
 
 void compression_file_progressed(struct compression *c) {

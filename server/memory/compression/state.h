@@ -64,7 +64,8 @@ struct compression {
     int64_t rest_until_us;
     struct share share;    /* of an ordinary round */
     uint64_t ran_commands; /* executed by its latest piece */
-    int percent;           /* its share since then; 0: its next step waits for `next_us` instead */
+    int64_t busy_until_us; /* the server counts as idle if no command runs until then */
+    int percent;           /* its share since that piece; 0: its next step waits for `next_us` instead */
 
     struct survey survey;
     struct sweep sweep;
