@@ -21,7 +21,8 @@ SESSION_TTL_S = 1800
 CACHE_VALUE_BYTES = 256
 SCORE_BANDS, PAIRS_PER_ZADD = 100, 10
 SERVER_CORE, LOAD_CORE = (0, 1) if len(os.sched_getaffinity(0)) > 1 else (None, None)
-WINDOW_S, BUSY_WINDOWS_MIN = 0.1, 3
+WINDOW_S, WARMUP_S = 0.05, 0.025
+RESAMPLES = 1000
 OVERLOADED_US = 500  # of the better peer's median
 COMPRESSION_PERIOD_MS = 1000  # a tenth of the usual time between two sweeps, so that many windows meet one
 PLAIN = "Torc, uncompressed"
@@ -96,38 +97,46 @@ def at_full_speed(servers: Servers, settings: Settings, commands: list[str], key
 
 
 def background_progress(server: b.Server) -> tuple[int, int]:
-    """Counters that compaction and compression advance. The peers do neither."""
-    if server.kind != "torc":
-        return 0, 0
+    """Counters that compaction and compression advance. The peers do neither, but get the same INFO between their windows."""
     fields = info(server)
-    return int(fields["active_defrag_hits"]) + int(fields["active_defrag_misses"]), int(fields["compression_swept_keys"])
+    return int(fields["active_defrag_hits"]) + int(fields["active_defrag_misses"]), int(fields.get("compression_swept_keys", 0))
 
 
 def at_fixed_rate(servers: Servers, settings: Settings, commands: list[str], keyspace: int) -> dict[str, list[dict]]:
     """Many short windows, so that most of them meet no pause of the machine. Each says whether it had background work."""
     def window(server: b.Server, seed: int) -> dict:
         before = background_progress(server)
-        report = b.load(server, commands, LOAD_CORE, seconds=WINDOW_S, warmup=WINDOW_S / 4, seed=seed, keyspace=keyspace,
+        report = b.load(server, commands, LOAD_CORE, seconds=WINDOW_S, warmup=WARMUP_S, seed=seed, keyspace=keyspace,
                         rate=settings.rate, scheduled=1)
         return report | {"background": background_progress(server) != before}
 
     return in_rounds(servers, settings.windows, window)
 
 
-def typical_latency(windows: list[dict], name: str) -> float:
-    """The median of all windows, or of those with background work if that is higher."""
-    busy = [window[name] for window in windows if window["background"]]
-    return max(statistics.median(window[name] for window in windows), statistics.median(busy) if len(busy) >= BUSY_WINDOWS_MIN else 0)
+def ratio_interval(own: list[float], peer: list[float]) -> tuple[float, float]:
+    """The 95 % confidence interval of the ratio of the medians. It resamples whole rounds, whose windows ran side by side."""
+    rng = random.Random(1)
+    samples = (rng.choices(range(len(own)), k=len(own)) for _ in range(RESAMPLES))
+    cuts = statistics.quantiles((statistics.median(own[i] for i in rounds) / (statistics.median(peer[i] for i in rounds) or 1)
+                                 for rounds in samples), n=40)
+    return cuts[0], cuts[-1]
+
+
+def comparison_row(paced: dict[str, list[dict]], own: str, peer: str) -> list[str]:
+    ours, theirs = ([window["p99_us"] for window in paced[server]] for server in (own, peer))
+    low, high = ratio_interval(ours, theirs)
+    return [own, peer, f"{statistics.median(ours) / (statistics.median(theirs) or 1):.2f}", f"{low:.2f} to {high:.2f}",
+            "lower" if high < 1 else "higher" if low > 1 else "within the noise"]
 
 
 def add_latencies(result: Result, paced: dict[str, list[dict]]) -> None:
     peers = [b.TITLES[kind] for kind in b.PEERS if b.TITLES[kind] in paced]
-    overloaded = peers and min(typical_latency(paced[peer], "p50_us") for peer in peers) > OVERLOADED_US
+    overloaded = peers and min(medians(paced, "p50_us")[peer] for peer in peers) > OVERLOADED_US
     if overloaded:
         result.notes.append("The machine was too busy for the fixed rate, so the latencies prove nothing.")
     verdicts = []
     for name, title in (("p50", "median"), ("p99", "99th percentile")):
-        figures = result.figures[name] = {server: typical_latency(windows, name + "_us") for server, windows in paced.items()}
+        figures = result.figures[name] = medians(paced, name + "_us")
         if peers:
             ratio = math.nan if overloaded else figures["Torc"] / min(figures[peer] for peer in peers)
             verdict = b.target(f"{result.name}: {title} of latency, as a share of the better peer's", ratio, 1)
@@ -138,6 +147,9 @@ def add_latencies(result: Result, paced: dict[str, list[dict]]) -> None:
     result.notes.append(f"Torc compressed or compacted in {busy} of {len(paced['Torc'])} windows.")
     if verdicts:
         result.notes.append(f"Its latency as a share of the better peer's (target: at most 1): {', '.join(verdicts)}.")
+        best = min(peers, key=lambda peer: result.figures["p99"][peer])
+        result.notes.append(b.table(["99th percentile of", "beside", "ratio", "95% confidence interval", "verdict"],
+                                    [comparison_row(paced, server, best) for server in paced if server != best]))
 
 
 def medians(reports: dict[str, list[dict]], name: str, unit: float = 1) -> Figures:
