@@ -16,21 +16,22 @@ bench-failover: ## how long a group is without a primary that dies
 bench-floor: ## CPU above ok_server's, beside both peers, and the cost of hash slots
 bench-limits: ## what a rate limit costs, beside INCR and the peers' scripts
 bench-migration: ## moving a third of five million keys, beside both peers
-bench-persistence: ## what durability costs, beside Redis and the disk's own rate
+bench-persistence: ## what durability costs, beside both peers and the disk's own rate
 bench-proxy: ## the proxy beside nutcracker, and transactions (BASELINE=another build)
 bench-queues: ## job queues through the proxy, beside the same work with a hash tag
 bench-repair: ## the bytes of a repair and of a catch-up, beside those of a full sync
-bench-replication: ## what replicas and promises cost, beside Redis
+bench-replication: ## what replicas and promises cost, beside both peers
 bench-search: ## JSON, search and vectors, beside VALKEY_MODULES and REDIS8_MODULES
 bench-site-links: ## the bytes of session writes between sites
 bench-sites: ## regional counters and writes at home, with sites 200 ms apart; needs root
 bench-watching: ## what sentinels spend on a thousand groups
 bench-workloads: ## a session store, a leaderboard and a cache, beside both peers
 
-bench-applications: BENCH_LISTS := applications
+bench bench-applications: BENCH_LISTS := applications
 bench-disk bench-search: BENCH_LISTS = $@
 
-bench bench-commands bench-floor bench-limits bench-migration bench-search bench-workloads: BENCH_PEERS := redis8 valkey
+bench bench-commands bench-floor bench-limits bench-migration bench-persistence bench-replication bench-search \
+    bench-workloads: BENCH_PEERS := redis8 valkey
 bench-applications bench-queues: BENCH_PEERS := redis8
 bench-disk: BENCH_PEERS := kvrocks
 
@@ -42,7 +43,7 @@ bench: BENCH_SCRIPT := $(if $(ARGS),run,whole)
 bench-commands: BENCH_SCRIPT := all_commands
 bench-site-links: BENCH_SCRIPT := site_links.py
 
-bench bench-applications: BENCH_THEN := tests/bench/publish
+bench: BENCH_THEN := tests/bench/publish
 bench-proxy: BENCH_THEN := tests/bench/transactions $(if $(BASELINE),--baseline $(BASELINE))
 
 BENCHMARKS := $(shell sed -n 's/^\([a-z-]*\): ## .*/\1/p' tests/bench/bench.mk)

@@ -38,6 +38,7 @@ TITLES = {"torc": "Torc", "ok": "ok_server", "redis": "Redis", "redis8": "Redis 
 PEERS = ("redis8", "valkey")  # deps/peers knows their paths
 OTHERS = ("redis", *PEERS)  # the servers that Torc is compared with
 TARGETS_VARIABLE = "BENCH_TARGETS"  # of the environment: the file that target() appends to
+RESULTS_VARIABLE = "BENCH_RESULTS"  # the folder of results_write()
 
 
 class BenchError(Exception):
@@ -325,10 +326,8 @@ def preload(server, command, n, core=None, sequence=0):
 
 
 def results_write(name, text, folder=None):
-    """Writes NAME into `folder`, by default that of the latest results, each kind under one name. A run with options is not
-    the whole one: it goes to build/bench/results. Returns the path from the root."""
-    if not folder:
-        folder = os.path.join(BENCH_DIR if len(sys.argv) == 1 else build_dir(), "results")
+    """Writes NAME into `folder`: by default the one that `whole` chose, or else build/bench/results. Returns the path from the root."""
+    folder = folder or os.environ.get(RESULTS_VARIABLE) or os.path.join(build_dir(), "results")
     os.makedirs(folder, exist_ok=True)
     path = os.path.join(folder, name)
     with open(path, "w") as f:
