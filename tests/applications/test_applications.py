@@ -121,10 +121,10 @@ def test_bullmq_with_one_pin(deployment):
     run_script(deployment, SCRIPTS / "bullmq.js", TORC_UNTAGGED="1")
 
 
-@pytest.mark.parametrize("name, pin", [("bullmq", "bull:*"), ("rq", "rq:*")])
+@pytest.mark.parametrize("name, pin", [("bullmq", "bull:*"), ("bull", "bull:*"), ("rq", "rq:*")])
 def test_a_busy_queue_stops_crossing_shards(sandbox, request, name, pin):
     """The workers run while the sentinels add the pin, and while they remove it."""
-    if name == "bullmq":
+    if name != "rq":
         request.getfixturevalue("npm_packages")
     deployment = start_cluster(sandbox, automatic_moves=True)
     jobs = Jobs(sandbox, name, deployment.proxy.address)

@@ -14,7 +14,8 @@ FOLDER = ROOT / "tests/applications/drain"
 WORKERS = 2
 PROGRAMS = {"sidekiq": ["ruby", FOLDER / "sidekiq_drain.rb"], "celery": [sys.executable, FOLDER / "celery_drain.py"],
             "rq": [sys.executable, FOLDER / "rq_drain.py"], "laravel": ["php", FOLDER / "laravel_drain.php"],
-            "bullmq": ["node", FOLDER / "bullmq_drain.js"], "sessions": ["node", FOLDER / "sessions_drain.js"]}
+            "bullmq": ["node", FOLDER / "bullmq_drain.js"], "bull": ["node", FOLDER / "bull_drain.js"],
+            "sessions": ["node", FOLDER / "sessions_drain.js"]}
 OTHER_WORKERS = {"sidekiq": ["sidekiq", "-r", FOLDER / "sidekiq_drain.rb", "-c", 4, "-q", "high", "-q", "low"], "sessions": None}
 
 
