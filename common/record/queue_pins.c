@@ -2,6 +2,7 @@
 #include "common/record/queue_pins.h"
 #include "common/base/panic.h"
 #include "common/base/split.h"
+#include "common/commands/key_search.h"
 #include "common/record/words.h"
 #include <inttypes.h>
 
@@ -49,13 +50,13 @@ static bool take_head(struct slice *line, unsigned queue) {
 struct queue_pin queue_pin_read(const struct record *r, unsigned queue) {
     for (struct slice rest = buf_slice(&r->others); rest.len;) {
         struct slice line = slice_take_until(&rest, '\n');
-        uint64_t is_automatic, at_ms, wait_ms;
+        uint64_t is_automatic, at_ms, rest_ms;
         if (!take_head(&line, queue)) continue;
         unsigned state = take_choice(&line, state_names, QUEUE_PIN_STATES);
         if (state == QUEUE_PIN_STATES || !take_number(&line, &is_automatic) || !take_number(&line, &at_ms) ||
-            !take_number(&line, &wait_ms))
+            !take_number(&line, &rest_ms))
             return (struct queue_pin){.state = QUEUE_PIN_MANUAL};
-        return (struct queue_pin){(enum queue_pin_state)state, is_automatic != 0, at_ms, wait_ms};
+        return (struct queue_pin){(enum queue_pin_state)state, is_automatic != 0, at_ms, rest_ms};
     }
     return (struct queue_pin){0};
 }
@@ -69,7 +70,7 @@ void queue_pin_write(struct record *r, unsigned queue, struct queue_pin line) {
         buf_append_char(&others, '\n');
     }
     buf_printf(&others, "queue-pin %s %s %d %" PRIu64 " %" PRIu64 "\n", queues[queue].pin,
-               state_names[line.state], line.is_automatic, line.at_ms, line.wait_ms);
+               state_names[line.state], line.is_automatic, line.at_ms, line.rest_ms);
     buf_deinit(&r->others);
     r->others = others;
 }
@@ -77,6 +78,27 @@ void queue_pin_write(struct record *r, unsigned queue, struct queue_pin line) {
 bool queue_pin_is_automatic(const struct record *r, const struct pin *pin) {
     unsigned queue = queue_pin_find(pin);
     return queue < QUEUE_PINS && pins_has(&r->pins, pin) && queue_pin_read(r, queue).is_automatic;
+}
+
+/* --- cursors --- */
+
+#define CURSOR_UNIT (SLOT_CURSOR_FLAG >> QUEUE_PINS)
+#define CURSOR_MASK (SLOT_CURSOR_FLAG - CURSOR_UNIT)
+
+uint8_t queue_pins_in_force(const struct pins *pins) {
+    unsigned bits = 0;
+    for (unsigned i = 0; i < pins->count; i++)
+        bits |= 1u << queue_pin_find(&pins->all[i]);
+    return (uint8_t)(bits % (1u << QUEUE_PINS));
+}
+
+uint64_t queue_pins_mark_cursor(uint64_t cursor, uint8_t in_force) {
+    return slot_cursor_is(cursor) ? (cursor & ~CURSOR_MASK) | in_force * CURSOR_UNIT : cursor;
+}
+
+uint64_t queue_pins_resume_cursor(uint64_t cursor, uint8_t in_force) {
+    return slot_cursor_is(cursor) && (cursor & CURSOR_MASK) == in_force * CURSOR_UNIT ? cursor & ~CURSOR_MASK
+                                                                                      : 0;
 }
 
 /* --- words --- */
@@ -96,7 +118,7 @@ const char *queue_pin_reason(enum queue_pin_state state) {
         [QUEUE_PIN_FILLING] = "its shard was filling up",
         [QUEUE_PIN_LARGE] = "its keys are too many or too large to move quickly",
         [QUEUE_PIN_TAGGED] = "some of its keys have hash tags",
-        [QUEUE_PIN_DIRECT] = "a client used its keys or ran a script without a proxy",
+        [QUEUE_PIN_DIRECT] = "a client without a proxy would notice the pin",
         [QUEUE_PIN_MANUAL] = "an operator has decided so"};
     return texts[state];
 }

@@ -2,7 +2,7 @@
  * queues (docs/internals/colocation.md). They are ordinary pins. The record has one more line for each that
  * has a history:
  *
- *      queue-pin <pin> <state> <is_automatic> <at_ms> <wait_ms>
+ *      queue-pin <pin> <state> <is_automatic> <at_ms> <rest_ms>
  *
  * The lines are among the record's `others`. Older sentinels keep them unchanged while pins change, so they
  * are valid whatever the rest of the record says. */
@@ -13,8 +13,8 @@
 
 #define QUEUE_PINS 2
 /* Clients wait while a pin is removed, so it must stay small enough to move within a few seconds. */
-#define QUEUE_PIN_KEYS_MAX  250000
-#define QUEUE_PIN_BYTES_MAX (256 << 20)
+#define QUEUE_PIN_KEYS_MAX  100000
+#define QUEUE_PIN_BYTES_MAX (128 << 20)
 /* A server sends this instead of a pin report (pin_change.h), so that the sentinels read its INFO at once. */
 #define QUEUE_PIN_ALERT "direct"
 
@@ -37,7 +37,7 @@ struct queue_pin {
     enum queue_pin_state state;
     bool is_automatic; /* the sentinels have begun to add the pin, and have not seen it gone */
     uint64_t at_ms;    /* of the last step, by the wall clock */
-    uint64_t wait_ms;  /* of the change of the pin that this step began; 0: it began none */
+    uint64_t rest_ms;  /* between the change that this step began and a further removal; 0: it began none */
 };
 
 /* A queue is a number below QUEUE_PINS. */
@@ -53,6 +53,13 @@ struct queue_pin queue_pin_read(const struct record *r, unsigned queue);
 void queue_pin_write(struct record *r, unsigned queue, struct queue_pin line);
 /* Whether the record has this pin because the sentinels have added it. */
 bool queue_pin_is_automatic(const struct record *r, const struct pin *pin);
+
+/* A scan by slot (common/commands/key_search.h) begins again when a queue pin changes. So the top bits of its
+ * position say which were in force. */
+uint8_t queue_pins_in_force(const struct pins *pins); /* a bit for each queue */
+uint64_t queue_pins_mark_cursor(uint64_t cursor, uint8_t in_force);
+/* Returns 0 if the scan must begin again. */
+uint64_t queue_pins_resume_cursor(uint64_t cursor, uint8_t in_force);
 
 const char *queue_pin_state_name(enum queue_pin_state state);
 /* Completes "because ...". */

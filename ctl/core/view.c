@@ -304,6 +304,8 @@ static void print_queue_pins(const struct record *r, struct buf *out) {
         if (state <= QUEUE_PIN_KEPT) what = is_pinned ? "is pinned automatically" : "is about to be pinned";
         buf_printf(out, "%s  %s  %s, because %s", heading, pin.name, what, queue_pin_reason(state));
         if (state == QUEUE_PIN_KEPT) buf_append_str(out, "; 'torc-ctl unpin' ends that for good");
+        if (state == QUEUE_PIN_DIRECT)
+            buf_append_str(out, "; if it has gone, turn 'torc-ctl colocate' off and on");
         if (state == QUEUE_PIN_FAILED && queue_pin_find(&r->pin_change.pin) == queue)
             buf_printf(out, ": %s", r->pin_change.reason);
         buf_append_char(out, '\n');

@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/base/printable.h"
+#include "common/record/queue_pins.h"
 #include "ctl/core/progress.h"
 #include "ctl/transfer/name_savings.h"
 #include "ctl/transfer/room.h"
@@ -372,7 +373,10 @@ static bool check_duplicates(struct target *t, const struct data_set *data, cons
 
 void target_say_missing_pins(struct target *t, const struct pins *pins) {
     for (const struct pin *pin = pins->all; t->shards.count > 1 && pin < pins->all + pins->count; pin++) {
-        if (pins_has(&t->shards.pins, pin)) continue;
+        unsigned queue = queue_pin_find(pin);
+        bool is_left_to_sentinels = queue < QUEUE_PINS && colocation_is_on(&t->shards.record.colocation) &&
+                                    queue_pin_read(&t->shards.record, queue).state <= QUEUE_PIN_OFF;
+        if (pins_has(&t->shards.pins, pin) || is_left_to_sentinels) continue;
         struct buf argument = {0};
         pin_print_argument(pin, &argument);
         ctl_say(t->ctl,

@@ -6,6 +6,9 @@
 #include <sys/param.h>
 
 #define KEYS_MIN 1000 /* a server's fixed memory is spread over at least so many keys */
+/* Clients wait so long at most for the copy, which leaves time for the switch within a proxy's timeout. */
+#define ADD_WAIT_MS    2000
+#define REMOVE_WAIT_MS 3000
 
 static struct slice info_of(const struct measurement *m, const char *id) {
     const struct server *s = monitored_find(m->monitored, id);
@@ -58,7 +61,7 @@ static unsigned next_queue(const struct measurement *m, bool may_move, struct qu
         if (!next_line(m, may_move, queue, &line)) continue;
         *next = line;
         found = queue;
-        if (line.wait_ms == 0) break;
+        if (line.rest_ms == 0) break;
     }
     return found;
 }
@@ -74,8 +77,8 @@ bool queue_keeper_step(const struct measurement *m, bool may_move, struct record
     struct pin_change change = {.id = rng_next(m->monitored->rng) >> 3 << 2 | 2,
                                 .removes = next.state != QUEUE_PIN_ADDING,
                                 .pin = queue_pin_of(queue),
-                                .wait_ms = next.wait_ms};
-    if (next.wait_ms == 0)
+                                .wait_ms = next.state == QUEUE_PIN_ADDING ? ADD_WAIT_MS : REMOVE_WAIT_MS};
+    if (next.rest_ms == 0)
         r->version++;
     else if (!controller_pins_begin(m->monitored->controller, r, &change, why))
         return false;

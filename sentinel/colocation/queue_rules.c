@@ -7,13 +7,12 @@
 #include "sentinel/record/colocation_changes.h"
 #include <sys/param.h>
 
-#define CROSSINGS_MIN      300
-#define SEARCHED_KEYS_MAX  5000000 /* all scripts wait while a shard searches its keys */
-#define FILL_MARGIN        0.1     /* a new pin must have room to grow */
-#define ADD_WAIT_MS        2000
-#define REMOVE_WAIT_MS_MAX 32000
-#define REMOVE_REST_FACTOR 5 /* times the wait of a removal that has failed */
-#define FAILED_REST_MS     600000
+#define CROSSINGS_MIN     300
+#define SEARCHED_KEYS_MAX 5000000 /* all scripts wait while a shard searches its keys */
+#define FILL_MARGIN       0.1     /* a new pin must have room to grow */
+#define REST_MS_MIN       5000    /* after a removal that has failed */
+#define REST_MS_MAX       3600000
+#define FAILED_REST_MS    600000
 
 /* The record's latest change if it is about this pin, or NULL. */
 static const struct pin_change *change_of(const struct record *r, const struct pin *pin) {
@@ -94,12 +93,10 @@ static enum queue_pin_state judge(const struct record *r, const struct pin *pin,
     return f->keys > QUEUE_PIN_KEYS_MAX || f->bytes > QUEUE_PIN_BYTES_MAX ? QUEUE_PIN_LARGE : QUEUE_PIN_KEPT;
 }
 
-/* Each further attempt gets more time. Returns 0 during the rest between two. */
-static uint64_t removal_wait_ms(struct queue_pin line, uint64_t wall_ms) {
-    if (line.wait_ms == 0) return PIN_WAIT_MS_DEFAULT;
-    return wall_ms > line.at_ms + REMOVE_REST_FACTOR * line.wait_ms
-               ? MIN(2 * line.wait_ms, REMOVE_WAIT_MS_MAX)
-               : 0;
+/* Clients wait in each attempt, so the attempts become rarer. Returns 0 during the rest between two. */
+static uint64_t next_rest_ms(struct queue_pin line, uint64_t wall_ms) {
+    if (line.rest_ms == 0) return REST_MS_MIN;
+    return wall_ms > line.at_ms + line.rest_ms ? MIN(4 * line.rest_ms, REST_MS_MAX) : 0;
 }
 
 bool queue_rules_next(const struct record *r, unsigned queue, const struct queue_facts *facts,
@@ -112,9 +109,12 @@ bool queue_rules_next(const struct record *r, unsigned queue, const struct queue
     if (line.state != old.state || line.is_automatic != old.is_automatic) return true;
     if (!facts->may_move || line.state == QUEUE_PIN_KEPT || has_operation(r, facts)) return false;
     if (line.is_automatic) {
-        next->wait_ms = removal_wait_ms(line, facts->wall_ms);
+        next->rest_ms = next_rest_ms(line, facts->wall_ms);
     } else if (has_rested(line, facts->wall_ms) && should_add(r, queue, facts)) {
-        *next = (struct queue_pin){QUEUE_PIN_ADDING, true, facts->wall_ms, ADD_WAIT_MS};
+        *next = facts->has_direct_client
+                    ? (struct queue_pin){QUEUE_PIN_DIRECT, false, facts->wall_ms, 0}
+                    : (struct queue_pin){QUEUE_PIN_ADDING, true, facts->wall_ms, REST_MS_MIN};
+        return true;
     }
-    return next->wait_ms != 0;
+    return next->rest_ms != 0;
 }

@@ -16,7 +16,7 @@ struct queue_facts {
     uint64_t wall_ms;
 };
 
-/* Returns false if nothing is due. If *next has a `wait_ms`, a change of the pin must begin with it. */
+/* Returns false if nothing is due. If *next has a `rest_ms`, a change of the pin must begin with it. */
 bool queue_rules_next(const struct record *r, unsigned queue, const struct queue_facts *facts,
                       struct queue_pin *next);
 

@@ -158,9 +158,19 @@ static bool has_only_moved(const struct cluster *c, const struct loss *loss) {
     return loss->former_pins == NULL;
 }
 
+static void fail_watch_if_gone(void *cluster, const struct session *s, int db_index, struct slice name) {
+    const struct cluster *c = cluster;
+    const struct database *db = c->parts.keyspace->databases[db_index];
+    if (!(s->flags & SESSION_DIRTY_CAS) && !cluster_serves(c, database_slot(db, name)))
+        watch_key_changed(c->parts.keyspace, db, name);
+}
+
 static void lose_keys(struct cluster *c, struct loss *loss) {
     exec_refuse_waiting(c->parts.exec, cluster_check, c);
-    watch_keys_lost(c->parts.keyspace, is_lost, loss);
+    if (loss->former_pins)
+        watch_each(c->parts.keyspace, fail_watch_if_gone, c);
+    else
+        watch_keys_lost(c->parts.keyspace, is_lost, loss);
     tracking_keys_lost(c->parts.tracking, is_lost, loss, has_only_moved(c, loss));
 }
 

@@ -49,6 +49,7 @@ struct cluster {
     uint64_t shown_digest;          /* of the slots that are not hidden (common/slots/slot_digest.h) */
     uint64_t pins_salt;
     bool (*waits_for_pin)(void *owner, const struct call *call); /* see pin_wait.h */
+    void (*on_map_read)(void *owner, const struct call *call);
     void *pin_wait_owner;
     struct bus bus;
     struct relay relay;

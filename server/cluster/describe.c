@@ -209,6 +209,7 @@ static void reply_slots_member(struct call *call, unsigned index) {
 void cmd_cluster_slots(struct call *call) {
     const struct cluster *c = call->module;
     if (!cluster_is_on(call)) return;
+    if (c->on_map_read) c->on_map_read(c->pin_wait_owner, call);
     uint16_t next[SLOT_MAP_MEMBERS_MAX];
     chain_members(&c->map, next);
     resp_array(call->reply, c->range_count);
@@ -293,6 +294,7 @@ static void reply_single_node_shard(struct call *call) {
 void cmd_cluster_shards(struct call *call) {
     const struct cluster *c = call->module;
     if (!cluster_is_on(call)) return;
+    if (c->on_map_read) c->on_map_read(c->pin_wait_owner, call);
     bool alone = c->self == CLUSTER_NOBODY;
     uint16_t next[SLOT_MAP_MEMBERS_MAX];
     chain_members(&c->map, next);

@@ -97,8 +97,7 @@ def test_clients_notice_only_a_pause(sandbox):
         assert connection.run("MGET", *JOBS, *others) == [*JOBS.values(), b"1", b"1", b"1"]
 
     def watch(connection, done):
-        while connection.run("WATCH", "job:watched") and multi(connection, ["INCR", "job:watched"]) is None:
-            pass
+        assert connection.run("WATCH", "job:watched") and multi(connection, ["INCR", "job:watched"])
         assert int(connection.run("GET", "job:watched")) == done + 1
 
     def run_script(connection, done):

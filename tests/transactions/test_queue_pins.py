@@ -1,6 +1,8 @@
 """The sentinels pin the prefix of a job queue by themselves, and give the pin up. tests/applications has the real libraries."""
+import itertools
 import json
 import os
+import re
 
 import pytest
 import redis.cluster
@@ -8,8 +10,8 @@ import redis.cluster
 from lib import wait_until
 from lib.file_deployment import FileDeployment
 from lib.moves import slot_of
-from lib.resp import ReplyError
-from lib.scaling import group_of, start_cluster
+from lib.resp import ReplyError, replies
+from lib.scaling import group_of, new_shard, start_cluster
 from lib.transactions import key_on, multi
 
 pytestmark = pytest.mark.fixed_slots
@@ -118,18 +120,82 @@ def test_apply_leaves_it_alone_until_the_file_has_a_pin(sandbox):
 
 def test_a_scan_misses_no_key(deployment):
     client = deployment.proxy.client(decode_responses=True)
+    script = "return redis.call('SCAN', ARGV[1], 'MATCH', ARGV[2], 'COUNT', 30)"
+    forms = {"plain": lambda cursor: client.scan(cursor, count=30),
+             "MULTI": lambda cursor: client.pipeline().scan(cursor, count=30).execute()[0],
+             "a script": lambda cursor: client.eval(script, 0, cursor, "*"),
+             "a script at the pin": lambda cursor: client.eval(script, 1, "bull:", cursor, "bull:*")}
+
+    def pages(form, cursor, seen):
+        while True:
+            cursor, keys = forms[form](cursor)
+            seen = seen | set(keys)
+            yield form, cursor, seen
+            if not int(cursor):
+                return
+
     for change in lambda: gather(deployment), lambda: deployment.order("colocate", "off"):
-        scans = [client.scan(0, count=30)]
-        while scans[-1][0]:
-            cursor, keys = client.scan(scans[-1][0], count=30)
-            scans.append((cursor, scans[-1][1] + keys))
+        unfinished = [page for form in forms for page in list(pages(form, 0, set()))[:-1]]
         change()
-        for cursor, seen in scans:
-            while cursor:
-                cursor, keys = client.scan(cursor, count=30)
-                seen += keys
-            assert set(seen) >= set(JOBS)
+        for page in unfinished:
+            assert list(pages(*page))[-1][2] >= set(JOBS), page[:2]
     assert not pins(deployment)
+
+
+def test_exec_fails_exactly_if_a_watched_key_has_changed(deployment):
+    """The first command of each history prepares the key. Each key belongs to either group while it has no pin."""
+    histories = ["SET @ v", "DEL @", "SET @ v; SET @ v", "DEL @; SET @ v; DEL @"]
+    places = list(itertools.product(("bull:", "user:"), deployment.groups))
+    writer, numbers = deployment.proxy.connect(), itertools.count()
+    for change in lambda: gather(deployment), lambda: deployment.order("colocate", "off"):
+        watchers, late_writes = [], []
+        for case in itertools.product(histories, (False, True), (1, 2), places, places):
+            history, is_late, watched, *its_places = case
+            if is_late and ";" not in history:
+                continue
+            keys = [key_on(deployment, group, "%s%d:" % (prefix, next(numbers))) for prefix, group in its_places]
+            first, *writes = (command.split() for command in history.replace("@", keys[0]).split(";"))
+            writer.run(*first)
+            watcher = deployment.proxy.connect()
+            watcher.run("WATCH", *keys[:watched])
+            replies(writer, [["PING"]] if is_late else writes)
+            replies(watcher, [["MULTI"], ["SET", keys[1], "new"]])
+            late_writes += writes if is_late else []
+            watchers.append((watcher, None if writes else [b"OK"], case))
+        change()
+        replies(writer, late_writes)
+        assert not [case for watcher, expected, case in watchers if watcher.run("EXEC") != expected]
+
+
+def test_no_operation_is_disturbed(sandbox):
+    deployment, other, single = start(sandbox, members=2, sentinels=3), start(sandbox), sandbox.server()
+    gather(deployment)
+    cache = deployment.proxy.connect()
+    replies(cache, [["HELLO", 3], ["CLIENT", "TRACKING", "ON"], ["GET", "bull:mail:0"], ["CLUSTER", "SLOTS"]])
+    home, folder = group_of(deployment, "bull:"), sandbox.folder / "backup"
+    for target, *words in [(deployment, "backup", folder), (other, "restore", folder),
+                           (deployment, "restore", folder, "--match", "bull:*", "--replace"),
+                           (deployment, "--server", single.address, "import", deployment.servers[0].address, "--no-follow"),
+                           (deployment, "import", single.address, "--no-follow"), (deployment, "verify"), (deployment, "failover", home),
+                           (deployment, "remove-shard", home), (deployment, "add-shard", None)]:
+        result = target.ctl("--yes", *(word or new_shard(deployment, "three", 2) for word in words))
+        assert result.status == 0 and not re.search(r"\bpin(s|ned)?\b", result.output), (words, result.output)
+        assert_jobs(target)
+        assert "queue-pin bull:* kept" in deployment.record().text, words
+    deployment.wait_until_check_passes()
+
+
+def test_a_removal_outlasts_a_failover(sandbox):
+    deployment = start(sandbox, members=2)
+    gather(deployment)
+    primary = deployment.primary(other_group(deployment))
+    primary.run("CLIENT", "PAUSE", 60000, "WRITE")
+    deployment.sentinels[0].run("SENTINEL", "COLOCATE", "OFF")
+    wait_until(lambda: primary.info("cluster")["pin_move_stage"] == "copy", "the removal has begun")
+    primary.kill()
+    primary.start()
+    wait_for(deployment, "off")
+    assert_jobs(deployment)
 
 
 def test_a_cluster_client_that_comes_later_sees_no_pin(sandbox):
@@ -144,6 +210,8 @@ def test_a_cluster_client_that_comes_later_sees_no_pin(sandbox):
              "a transaction": (lambda: multi(primary.connect(), ("GET", key))[0], JOBS[key]),
              "a hash tag": (lambda: home.run("EXISTS", "bull:" + home_tag, home_tag), 0),
              "an undeclared key": (lambda: primary.run("EVAL", "return redis.call('GET', ARGV[1])", 1, tag, key), JOBS[key]),
+             "a scan": (lambda: key.encode() in primary.connect().run("SCAN", 0, "COUNT", 1000)[1], True),
+             "only the map": (lambda: bool(primary.run("CLUSTER", "SHARDS")), True),
              "the slot": (lambda: home.run("CLUSTER", "KEYSLOT", key), slot_of(key))}
     for name, (request, expected) in cases.items():
         gather(deployment)
@@ -169,15 +237,20 @@ def test_a_cluster_client_does_not_wait_for_ever(deployment):
     assert int(client.run("GET", key)) == int(JOBS[key])
 
 
-def test_a_blocked_cluster_client_prevents_the_pin(deployment):
+@pytest.mark.parametrize("before, after, expected", [("BLPOP @ 0", "", b"7"), ("WATCH @", "MULTI; PING; EXEC", b"PONG"),
+                                                     ("CLUSTER SLOTS", "MGET @", None)])
+def test_a_cluster_client_that_came_first_prevents_the_pin(deployment, before, after, expected):
     primary, key = deployment.primary(other_group(deployment)), key_on(deployment, other_group(deployment), "bull:list")
-    client = primary.connect()
-    client.send("BLPOP", key, 0)
-    wait_until(lambda: primary.info("clients")["blocked_clients"], "the client waits")
+    client, blocks = primary.connect(), before.startswith("BLPOP")
+    (client.send if blocks else client.run)(*before.replace("@", key).split())
+    wait_until(lambda: primary.info("clients")["blocked_clients"] == blocks, "the client waits")
     cross(deployment)
     wait_for(deployment, "direct")
-    deployment.proxy.client().rpush(key, 7)
-    assert int(client.read()[1]) == 7
+    assert "Pins: bull" not in primary.log()
+    if blocks:
+        deployment.proxy.client().rpush(key, 7)
+    reply = client.read() if blocks else replies(client, [command.split() for command in after.replace("@", key).split(";")])[-1]
+    assert reply[-1] == expected
 
 
 def test_keys_with_hash_tags_stay_where_they_are(deployment):
@@ -203,10 +276,10 @@ def test_the_pin_ends_while_its_keys_can_still_move(deployment):
     gather(deployment)
     client = deployment.proxy.client()
     before = client.dbsize()
-    for batch in range(25):
+    for batch in range(10):
         client.eval("for i = 1, 10000 do redis.call('SET', KEYS[1] .. i, i) end", 1, "bull:%d:" % batch)
     wait_for(deployment, "large")
-    assert client.dbsize() == before + 250000
+    assert client.dbsize() == before + 100000
 
 
 def test_an_upgrade_and_a_rollback(deployment, latest_release):

@@ -502,7 +502,8 @@ static void finish_as_changed(struct transaction *t) {
 /* The places of a transaction that has waited may be on several shards by now. */
 static bool watched_needs_coordinator(const struct client *c, const struct transaction *t) {
     if (t->places.first == PLACE_CROSS || watches_count(t->watched) || scripts_may_cross(c, t)) return true;
-    return t->places.spans && watches_have_moved(t->watched) && topology_shards(c->servers->map) > 1;
+    bool may_span = t->places.spans || t->epoch != c->servers->epoch; /* a pin may have gone */
+    return may_span && watches_have_moved(t->watched) && topology_shards(c->servers->map) > 1;
 }
 
 static void send_watched(struct thread *thread, void *transaction, struct slice error) {

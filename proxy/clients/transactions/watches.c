@@ -342,8 +342,8 @@ bool watches_suspect_move(struct watches *w, struct client *c) {
     const struct topology *map = c->servers->map;
     notice_lost_own(w, c);
     KEYS_FOR(key, w) {
-        if (key->conn && map->copy_id && slot_set_has(&map->copied, place_of(c, key)))
-            close_conn(w, c, key->conn);
+        bool is_copied = map->copy_id && slot_set_has(&map->copied, place_of(c, key));
+        if (key->conn && (is_copied || map->queue_pins.may_change)) close_conn(w, c, key->conn);
     }
     return !watches_are_current(w, c);
 }

@@ -42,8 +42,6 @@
 #define SHORT_BITS       28
 #define SHORT_FLAG       ((uint64_t)1 << (CURSOR_BITS - SHORT_BITS - 1))
 #define EMPTY_RANGES_MAX 32
-#define PINS_UNIT        (SLOT_CURSOR_FLAG >> QUEUE_PINS)
-#define PINS_MASK        (SLOT_CURSOR_FLAG - PINS_UNIT)
 _Static_assert(TOPOLOGY_SHARDS_MAX <= 1 << SHARD_BITS, "a cursor names any shard");
 
 struct scan {
@@ -71,14 +69,14 @@ static uint64_t with_queue_pins(const struct topology *map, const struct scan *s
     if (!map->queue_pins.are_used) return cursor;
     if (cursor == 0 && (map->queue_pins.may_change || map->queue_pins.in_force != scan->queue_pins))
         cursor = SLOT_CURSOR_FLAG + SLOTS_COUNT;
-    return slot_cursor_is(cursor) ? (cursor & ~PINS_MASK) | scan->queue_pins * PINS_UNIT : cursor;
+    return queue_pins_mark_cursor(cursor, scan->queue_pins);
 }
 
 /* Where a scan by slot goes on. */
 static uint64_t without_queue_pins(const struct topology *map, uint64_t cursor) {
     if (!slot_cursor_is(cursor)) return 0;
     if (!map->queue_pins.are_used) return cursor;
-    return (cursor & PINS_MASK) == map->queue_pins.in_force * PINS_UNIT ? cursor & ~PINS_MASK : 0;
+    return queue_pins_resume_cursor(cursor, map->queue_pins.in_force);
 }
 
 /* `keys` is the rest of a server's reply. */

@@ -97,14 +97,11 @@ static void set_members(struct topology *map, const struct record_group *g) {
 }
 
 static void read_queue_pins(struct topology *map, const struct record *r) {
-    for (unsigned queue = 0; queue < QUEUE_PINS; queue++) {
-        struct pin pin = queue_pin_of(queue);
-        if (queue_pin_read(r, queue).state == QUEUE_PIN_UNUSED) continue;
-        map->queue_pins.are_used = true;
-        map->queue_pins.in_force |= (uint8_t)(pins_has(&r->pins, &pin) << queue);
-    }
+    for (unsigned queue = 0; queue < QUEUE_PINS; queue++)
+        map->queue_pins.are_used |= queue_pin_read(r, queue).state != QUEUE_PIN_UNUSED;
+    if (map->queue_pins.are_used) map->queue_pins.in_force = queue_pins_in_force(&r->pins);
     map->queue_pins.may_change =
-        pin_change_is_automatic(&r->pin_change) && r->pin_change.state == PIN_CHANGE_CHECKING;
+        pin_change_is_active(&r->pin_change) && r->pin_change.state == PIN_CHANGE_CHECKING;
 }
 
 static struct topology *map_of(const struct record *r, struct conf_error *err) {

@@ -35,7 +35,7 @@ static void write_queue_pins(struct buf *out, const struct direct_clients *d) {
     buf_append_str(out, "\r\n");
     for (unsigned queue = 0; queue < QUEUE_PINS; queue++)
         buf_printf(out, "%s%s=%u", queue ? "," : "queue_pin_direct:", queue_pin_item(queue),
-                   d->noticed >> queue & 1);
+                   (unsigned)direct_clients_forbid_pin(d, queue));
     buf_append_str(out, "\r\n");
 }
 

@@ -655,6 +655,7 @@ static void cmd_fetchslots(struct call *call) {
     uint64_t id = (uint64_t)numbers[0];
     if (wants_watches) {
         if (m->export && export_serves(m->export, call->session, id)) export_enable_watches(m->export);
+        pin_exports_enable_watches(&m->pinning.mover.exports, call->session);
         resp_ok(call->reply);
         return;
     }

@@ -3,6 +3,7 @@
 #include "server/coordination/migration/pin_export.h"
 #include "server/coordination/migration/encoder.h"
 #include "server/keyspace/databases.h"
+#include "server/keyspace/state/inherited_watches.h"
 
 #define WORK_US     1000
 #define QUEUE_BYTES ((size_t)2 << 20)
@@ -14,6 +15,7 @@ struct pin_export {
     struct slot_set target_slots, walked_slots;
     unsigned slot; /* the one that is walked or comes next; SLOTS_COUNT: all are encoded */
     bool started;  /* the target has accepted the size */
+    bool owes_watches;
     struct copy_queue queue;
     struct encoder encoder;
 };
@@ -143,6 +145,22 @@ void pin_exports_begin(struct pin_exports *exports, const struct pin_survey *sur
     resp_int(call->reply, (int64_t)bytes);
 }
 
+void pin_exports_enable_watches(struct pin_exports *exports, const struct session *session) {
+    EXPORTS_FOR(x, exports) x->owes_watches |= x->session == session;
+}
+
+static void put_watch(void *queue, const struct state_kind *kind, struct slice item) {
+    copy_queue_put(queue, (struct slice[]){SLICE(COPY_WATCH), item}, 2);
+}
+
+/* They come last, because a key may expire or be evicted before it is encoded. */
+static void put_watches(struct pin_export *x) {
+    const struct migration_parts *parts = x->survey->parts;
+    inherited_watches_export(parts->keyspace, parts->guard->parts.run_id, &x->survey->after, &x->target_slots,
+                             put_watch, &x->queue);
+    x->owes_watches = false;
+}
+
 void pin_exports_reply(struct pin_exports *exports, struct call *call) {
     EXPORTS_FOR(x, exports) {
         if (x->session != call->session) continue;
@@ -151,6 +169,7 @@ void pin_exports_reply(struct pin_exports *exports, struct call *call) {
             return;
         }
         x->started = true;
+        if (x->owes_watches && x->slot == SLOTS_COUNT) put_watches(x);
         struct slice bytes = copy_queue_peek(&x->queue);
         bool has_more = copy_queue_bytes(&x->queue) > bytes.len || can_step(x);
         resp_array(call->reply, 2);

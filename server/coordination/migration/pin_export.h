@@ -3,6 +3,7 @@
  * id of the change:
  *
  *      CLUSTER FETCHSLOTS <id> <any slot of the target> <feature level>    ─► bytes of memory; starts anew
+ *      CLUSTER FETCHSLOTS <id> WATCHES                                     ─► OK; the stream ends with them
  *      CLUSTER FETCHSLOTS <id>                                             ─► [bytes, enum pin_stream_state] */
 #ifndef TORC_MIGRATION_PIN_EXPORT_H
 #define TORC_MIGRATION_PIN_EXPORT_H
@@ -21,9 +22,10 @@ void pin_exports_init(struct pin_exports *exports);
 void pin_exports_clear(struct pin_exports *exports);
 void pin_exports_session_gone(struct pin_exports *exports, const struct session *session);
 
-/* These answer the two requests. `survey` is done, and is borrowed until pin_exports_clear. */
+/* These answer the requests. `survey` is done, and is borrowed until pin_exports_clear. */
 void pin_exports_begin(struct pin_exports *exports, const struct pin_survey *survey, struct call *call,
                        unsigned target_slot, unsigned level);
+void pin_exports_enable_watches(struct pin_exports *exports, const struct session *session);
 void pin_exports_reply(struct pin_exports *exports, struct call *call);
 
 bool pin_exports_have_work(const struct pin_exports *exports);

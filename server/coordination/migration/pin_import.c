@@ -4,7 +4,9 @@
 #include "server/coordination/migration/pin_export.h"
 #include "server/coordination/migration/puller.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/state/inherited_watches.h"
 #include "server/memory/budget/budget.h"
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -56,6 +58,13 @@ static void take_error(struct source *s, struct slice reply) {
              (int)puller_error_text(reply).len, puller_error_text(reply).ptr);
 }
 
+/* An older source answers with an error, and goes on. */
+static void request_watches(struct source *s) {
+    char id[24];
+    snprintf(id, sizeof(id), "%" PRIu64, s->puller.id);
+    resp_client_send(s->puller.link, NULL, NULL, "CLUSTER", "FETCHSLOTS", id, "WATCHES", NULL);
+}
+
 static void on_size(struct source *s, struct slice reply) {
     struct resp_token bytes = resp_first_token(reply);
     if (bytes.type != ':' || bytes.count < 0) {
@@ -64,7 +73,11 @@ static void on_size(struct source *s, struct slice reply) {
     }
     s->is_sized = true;
     s->puller.has_more = bytes.count > 0;
-    s->puller.has_end = bytes.count == 0;
+    /* Missing keys can be watched too. After the commit, a former primary may have taken writes. */
+    if (may_refuse(s->import))
+        request_watches(s);
+    else
+        s->puller.has_end = bytes.count == 0;
     s->import->sized++;
     s->import->expected_bytes += (uint64_t)bytes.count;
 }
@@ -216,6 +229,7 @@ struct pin_import *pin_import_create(struct pin_survey *survey, struct link *clo
     im->survey = survey;
     im->closing = closing;
     im->last_db = -1;
+    inherited_watches_begin_import(im->parts->keyspace);
     while (im->own_slot < SLOTS_COUNT && !pin_survey_owns(survey, im->own_slot))
         im->own_slot++;
     for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++)

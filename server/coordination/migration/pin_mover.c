@@ -5,6 +5,7 @@
 #include "server/coordination/guard/safety.h"
 #include "server/keyspace/databases.h"
 #include "server/keyspace/request/unit.h"
+#include "server/keyspace/state/inherited_watches.h"
 #include "server/keyspace/state/pin_mark.h"
 #include "server/keyspace/state/txn_records.h"
 #include <inttypes.h>
@@ -117,6 +118,12 @@ static bool clean(struct pin_mover *m) {
     return true;
 }
 
+/* Lets a proxy renew the watches that stay here, after it has closed a connection for those that leave. */
+static void keep_watches(const struct pin_mover *m) {
+    inherited_watches_export(m->parts->keyspace, m->parts->guard->parts.run_id, &m->after,
+                             &(struct slot_set){0}, NULL, NULL);
+}
+
 /* With the mark, hidden keys of the pin count as copies and are deleted. Those that `torc-ctl slots --force`
  * has hidden may be the only ones. */
 static bool begin(struct pin_mover *m) {
@@ -130,6 +137,7 @@ static bool begin(struct pin_mover *m) {
     end_survey(m);
     if (m->failure[0]) return false;
     if (m->change.stage == PIN_STAGE_COPY) senders_note_export(m->parts->senders, m->change.version);
+    keep_watches(m);
     write_mark(m, (struct pin_mark){.id = m->change.id, .pin = m->change.pin});
     return true;
 }
@@ -162,6 +170,8 @@ static bool switch_pins(struct pin_mover *m) {
     data_pins_write_listed(m->parts->keyspace, &m->after, buf_slice(&m->survey->listed));
     buf_deinit(&m->survey->listed);
     end_unit(m);
+    keep_watches(m);
+    inherited_watches_end_import(m->parts->keyspace);
     return true;
 }
 

@@ -266,7 +266,7 @@ static void check_queue_pin(const struct pinning *p, const struct pin_change *ch
                             struct pin_report *report) {
     if (!pin_change_is_automatic(change) || change->removes || change->state != PIN_CHANGE_CHECKING) return;
     enum queue_pin_state state;
-    if (p->direct.noticed >> queue_pin_find(&change->pin) & 1)
+    if (direct_clients_forbid_pin(&p->direct, queue_pin_find(&change->pin)))
         state = QUEUE_PIN_DIRECT;
     else if (p->mover.survey && p->mover.survey->has_tagged_key)
         state = QUEUE_PIN_TAGGED;

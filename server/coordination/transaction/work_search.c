@@ -8,6 +8,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/commands/key_search.h"
+#include "common/record/queue_pins.h"
 #include "common/resp/resp_reply.h"
 #include "server/acl/acl.h"
 #include "server/commands/support/scan_options.h"
@@ -140,6 +141,8 @@ static void scan_ranges(struct work *w, struct exec_inner *inner, struct call *c
     struct slice *argv = mem_alloc(((size_t)call->argc + 2) * sizeof(*argv));
     struct work_merge keys = {0};
     struct call step = *call;
+    uint8_t queue_pins = queue_pins_in_force(&call->keyspace->pins);
+    cursor = queue_pins_resume_cursor(cursor, queue_pins);
     memcpy(argv, call->argv, (size_t)call->argc * sizeof(*argv));
     argv[0] = SLICE("CLUSTERSCAN");
     if (call->spec->id == CMD_BLESS_SCAN) argv[2] = SLICE("BLESS");
@@ -157,7 +160,7 @@ static void scan_ranges(struct work *w, struct exec_inner *inner, struct call *c
     }
     if (!keys.has_failed) {
         resp_array(call->reply, 2);
-        resp_bulk_int(call->reply, (int64_t)cursor);
+        resp_bulk_int(call->reply, (int64_t)queue_pins_mark_cursor(cursor, queue_pins));
     }
     work_merge_end(&keys, SPLIT_GATHER, call->reply);
     mem_free(argv);
@@ -174,7 +177,7 @@ static void scan(struct work *w, struct exec_inner *inner, struct call *call) {
     else if (count == 0)
         exec_inner_run(inner, call); /* for its error */
     else
-        scan_ranges(w, inner, call, slot_cursor_is(cursor) ? cursor : 0, count > raised ? count : raised);
+        scan_ranges(w, inner, call, cursor, count > raised ? count : raised);
 }
 
 /* A search does not see the writes to missed keys. So a script that deletes what it finds, until it finds

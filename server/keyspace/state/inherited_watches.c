@@ -170,10 +170,10 @@ void inherited_watches_begin_epoch(struct keyspace *ks, uint64_t epoch) {
     activate_pending(w, epoch);
 }
 
-/* --- slot moves --- */
+/* --- slot moves and changes of pins --- */
 
-void inherited_watches_export(struct keyspace *ks, const char *run_id, const struct slot_set *slots,
-                              state_visitor *visit, void *arg) {
+void inherited_watches_export(struct keyspace *ks, const char *run_id, const struct pins *pins,
+                              const struct slot_set *slots, state_visitor *visit, void *arg) {
     struct inherited_watches *w = watches_of(ks);
     if (w == NULL) return;
     struct map items = collect(w, run_id);
@@ -181,7 +181,7 @@ void inherited_watches_export(struct keyspace *ks, const char *run_id, const str
     void *unused;
     int db;
     for (size_t cursor = 0; map_next(&items, &cursor, &item, &unused);) {
-        if (parse_item(ks, item, &db, &key) && slot_set_has(slots, pins_slot(&ks->pins, db, key)))
+        if (parse_item(ks, item, &db, &key) && slot_set_has(slots, pins_slot(pins, db, key)))
             visit(arg, &kind, item);
         else if (!inherited_watches_is_unchanged(w, item))
             activate(w, item);

@@ -1,4 +1,4 @@
-/* Lets a proxy's WATCH outlast a handover or a slot move (docs/internals/transactions.md).
+/* Lets a proxy's WATCH outlast a handover or a move of keys (docs/internals/transactions.md).
  *
  *      former owner, once it takes no writes ── its unchanged watches ──► new owner: keeps them pending,
  *                                                                         and watches before its first write
@@ -31,10 +31,10 @@ void inherited_watches_hand_over(struct keyspace *ks, const char *run_id, uint64
 /* Call before the first write of a primary's epoch. */
 void inherited_watches_begin_epoch(struct keyspace *ks, uint64_t epoch);
 
-/* Visits the items of frozen slots. The source inherits all others itself, because losing one key ends all
- * watches of a connection. */
-void inherited_watches_export(struct keyspace *ks, const char *run_id, const struct slot_set *slots,
-                              state_visitor *visit, void *arg);
+/* Visits the items whose frozen keys `pins` puts into `slots`. The source inherits all others itself, because
+ * losing one key ends all watches of a connection. */
+void inherited_watches_export(struct keyspace *ks, const char *run_id, const struct pins *pins,
+                              const struct slot_set *slots, state_visitor *visit, void *arg);
 /* The target calls these when a copy begins, for each item, and before the slots go live. */
 void inherited_watches_begin_import(struct keyspace *ks);
 void inherited_watches_import(struct keyspace *ks, struct slice item);

@@ -397,17 +397,18 @@ static void test_a_chain_of_pairs_does_not_pile_up(void **state) {
 
 /* --- job queues --- */
 
-/* How long clients may wait for the change that is due; 0: none is. */
+/* The rest after the change that is due; 0: none is. */
 static uint64_t queue_change_ms(const struct queue_facts *f) {
     struct queue_pin next;
-    return queue_rules_next(&record, 0, f, &next) ? next.wait_ms : 0;
+    return queue_rules_next(&record, 0, f, &next) ? next.rest_ms : 0;
 }
 
 static void test_a_queue_is_pinned_within_the_bounds(void **state) {
     struct queue_facts f = {shards, .crossings = 300, .may_move = true};
     struct shard_facts *other = &shards[(record.owner[queue_pin_of(0).slot] + 1) % SHARDS];
     bool *const obstacles[] = {&f.has_older_server,   &f.may_move,           &other->is_down,
-                               &other->lacks_replica, &other->has_operation, &other->hides_keys};
+                               &other->lacks_replica, &other->has_operation, &other->hides_keys,
+                               &f.has_direct_client};
     for (size_t i = 0; i < sizeof(obstacles) / sizeof(*obstacles); i++) {
         *obstacles[i] ^= true;
         assert_false(queue_change_ms(&f));
@@ -433,7 +434,7 @@ static void test_a_queue_rests_between_changes(void **state) {
     queue_pin_write(&record, 0, (struct queue_pin){QUEUE_PIN_LARGE, true, f.wall_ms, 4000});
     assert_false(queue_change_ms(&f));
     f.wall_ms += 60000;
-    assert_int_equal(queue_change_ms(&f), 8000);
+    assert_int_equal(queue_change_ms(&f), 16000);
 }
 
 int main(void) {
