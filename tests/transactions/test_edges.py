@@ -1,5 +1,6 @@
 """The edges of the two-phase commit: large messages, time, memory and slow reads. The shard b coordinates, and a takes part."""
 import os
+import select
 
 import pytest
 from lib import Deployment, ReplyError, wait_until
@@ -140,6 +141,46 @@ def test_borrowed_values_take_no_room_from_keys(sandbox, policy):
             assert str(error).startswith("TRYAGAIN")
     assert answered
     assert [server.info("stats")["evicted_keys"] for server in servers] == [0, 0]
+    wait_until(lambda: all(server.info("memory")["mem_not_counted_for_evict"] < 1 << 20 for server in servers), "nothing stays exempt")
+
+
+LONG = "x" * 3400
+# Each makes the commands of a request of about 2 MB from 600 keys.
+LARGE_REQUESTS = {
+    "long names": lambda keys: [("SET", key + LONG, 1) for key in keys],
+    "long values": lambda keys: [("SET", key, LONG) for key in keys],
+    "reads": lambda keys: [("GET", key + LONG) for key in keys],
+    "one command": lambda keys: [("MSETNX", *(word for key in keys for word in (key + LONG, 1)))],
+    "deletion": lambda keys: [("DEL", *(key + LONG for key in keys))],
+    "script": lambda keys: [("EVAL", "return redis.call('SET', KEYS[1], 1)", len(keys), *(key + LONG for key in keys))],
+}
+
+
+@pytest.mark.parametrize("policy", ["volatile-ttl", "noeviction"])
+def test_a_request_takes_room_only_for_its_queue_and_its_data(sandbox, policy):
+    """As in Redis. The limits begin once the commands are queued, and other clients write in every stage."""
+    deployment = start(sandbox, ["--maxmemory-policy", policy, "--string-compression", "no", "--repl-backlog-size", "16kb"])
+    servers, tags = [deployment.primary(group) for group in "ab"], [key_on(deployment, group) for group in "ab"]
+    c, writers = coordinator(deployment), [server.connect() for server in servers]
+
+    def write_until_reply():
+        for writer, tag in 10 * list(zip(writers, tags)):
+            writer.run("SET", tag, 1, "EX", 9999)
+        return select.select([c.socket], [], [], 0)[0]
+
+    for row, commands in LARGE_REQUESTS.items():
+        for words in ("MULTI",), *commands(["{%s}%d" % (tag, i) for tag in tags for i in range(300)]):
+            c.run(*words)
+        for server in servers:
+            memory = server.info("memory")
+            server.run("CONFIG", "SET", "maxmemory", memory["used_memory"] - memory["mem_not_counted_for_evict"] + 1_700_000)
+        c.send("EXEC")
+        wait_until(write_until_reply, "the request has ended")
+        assert c.read() and [server.info("stats")["evicted_keys"] for server in servers] == [0, 0], row
+        wait_until_settled(deployment)
+        for server in servers:
+            server.run("CONFIG", "SET", "maxmemory", 0)
+            server.run("FLUSHALL", "SYNC")
     wait_until(lambda: all(server.info("memory")["mem_not_counted_for_evict"] < 1 << 20 for server in servers), "nothing stays exempt")
 
 

@@ -23,7 +23,7 @@
 #include <inttypes.h>
 
 #define EARMARK_BITS     16384
-#define LOCKED_KEY_BYTES 224   /* in its lock and the index, with a short name */
+#define LOCKED_KEY_BYTES 224   /* in its lock and the index, besides its name */
 #define RECHECK_US       50000 /* locks grow old without an event */
 #define WOKEN_TURNS_MAX  4     /* a client that does not read its replies may never run its input */
 

@@ -261,7 +261,7 @@ struct txn_request *request_create(const struct transaction_parts *parts, struct
     const struct mem_account *account = parts->keyspace->account;
     int64_t used = account->used;
     const char *error = plan(r, links, call, bytes_max);
-    if (parts->keyspace->disk && account->used > used)
+    if (account->used > used)
         budget_book(parts->keyspace->budget, ACCOUNT_QUERIES, &r->planned_bytes,
                     (size_t)(account->used - used));
     if (error) {

@@ -35,7 +35,7 @@ struct txn_request {
     unsigned discoveries;    /* attempts that have missed keys */
     bool is_out_of_order;    /* a participant comes after the coordinator */
     unsigned conflicts_left; /* until the proxy is sent to the last shard; 0: it stays here */
-    size_t planned_bytes;    /* with a disk: the work's copy of its commands */
+    size_t planned_bytes;    /* the work's copy of its commands and keys */
 };
 
 /* Plans the call, and blocks its session. Returns NULL after replying if this server cannot coordinate it.

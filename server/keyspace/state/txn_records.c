@@ -50,9 +50,15 @@ void txn_records_clock_was_set(struct keyspace *ks, int64_t by_ms) {
 
 /* --- writing --- */
 
-/* A commit record holds the writes of other shards, which are no data of this one or its replicas. */
+/* A commit record holds the writes of other shards, which are no data of this one or its replicas. Nor are
+ * the two copies of a locked key's name, in the lock and in the index. */
 static size_t exempt_bytes(const struct txn_record *r) {
-    return r->kind == TXN_COMMIT && r->payload.len ? mem_good_size(r->payload.len) : 0;
+    size_t bytes = r->kind == TXN_COMMIT ? r->payload.len : 0, index_bytes = 0;
+    for (const struct txn_key *key = r->keys; key < r->keys + r->key_count; key++) {
+        bytes += key->name.len;
+        if (key->name.len) index_bytes += mem_good_size(key->name.len);
+    }
+    return bytes ? mem_good_size(bytes) + index_bytes : 0;
 }
 
 static void remove_record(struct keyspace *ks, const struct txn_record *r) {
@@ -68,8 +74,9 @@ static struct txn_record *add(struct keyspace *ks, enum txn_record_kind kind, st
                                     .id = id,
                                     .payload = payload,
                                     .key_count = key_count};
-    budget_book(ks->budget, ACCOUNT_BUFFERS, &(size_t){0}, exempt_bytes(&head));
-    return txn_table_add(&ks->txn, &ks->pins, &head, keys);
+    struct txn_record *r = txn_table_add(&ks->txn, &ks->pins, &head, keys);
+    budget_book(ks->budget, ACCOUNT_BUFFERS, &(size_t){0}, exempt_bytes(r));
+    return r;
 }
 
 static void put_field(struct buf *out, struct slice bytes) {
@@ -208,9 +215,9 @@ static void replay(void *keyspace, struct slice text, bool from_primary) {
 }
 
 static void clear(void *keyspace) {
-    for (const struct txn_record *r; (r = txn_record_next(keyspace, TXN_COMMIT, NULL)) != NULL;)
-        remove_record(keyspace, r);
-    txn_table_clear(&((struct keyspace *)keyspace)->txn);
+    for (enum txn_record_kind kind = 0; kind < TXN_RECORD_KINDS; kind++)
+        for (const struct txn_record *r; (r = txn_record_next(keyspace, kind, NULL)) != NULL;)
+            remove_record(keyspace, r);
 }
 
 const struct state_kind txn_records_state = {
