@@ -43,6 +43,22 @@ def test_one_shard_fills_the_machine_and_gives_it_back(sandbox):
     assert fill(machine, "c", 2, as_keys=True) >= 2
 
 
+@pytest.mark.parametrize("tags", ["ba", "bca"])
+def test_shards_that_fill_one_after_another_use_the_whole_disk(sandbox, tags):
+    """A restore fills them in this way, and needs the room that they had when they filled side by side."""
+    _, machine = start(sandbox, shards=len(tags), replicas=0, memory=14 * MB * len(tags), maxdisk=48 * MB * len(tags),
+                       options={**OPTIONS, "appendonly": "no"})
+    for tag in tags[:-1]:
+        fill(machine, tag, 0.62, as_keys=True)
+
+    def is_full():
+        fill(machine, tags[-1], as_keys=True)
+        return total(machine, "disk_used_bytes") > total(machine, "disk_capacity_bytes") - MB
+
+    wait_until(is_full, "no segment is left unused")
+    assert total(machine, "disk_used_bytes") < total(machine, "disk_capacity_bytes") + MB
+
+
 @pytest.mark.parametrize("policy", ["noeviction", "allkeys-lru"])
 def test_neighbours_move_their_values_to_disk(sandbox, policy):
     _, machine = deploy(sandbox, policy)

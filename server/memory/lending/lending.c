@@ -22,6 +22,7 @@
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/disk/disk.h"
 #include "server/memory/lending/allotment.h"
 #include <stdlib.h>
 #include <sys/param.h>
@@ -137,10 +138,17 @@ static int64_t evictable_bytes(const struct pool *p) {
     return evictable < keys ? bytes / keys * evictable : bytes;
 }
 
+/* A file uses only whole segments. If each server kept a part of one, the machine's capacity would depend on
+ * the order in which they filled. */
+static int64_t usable_bytes(const struct pool *p, int64_t bytes) {
+    const struct disk *d = p->lending->keyspace->disk;
+    return is_memory(p) || d == NULL ? bytes : bytes - bytes % d->file.segment_bytes;
+}
+
 /* What the other servers must reckon with. A replica's growth in memory is covered by its primary. */
 static int64_t held_bytes(const struct pool *p, int64_t allotment) {
     if (p->is.share == 0) return 0;
-    if (!is_memory(p)) return MAX(p->is.used, allotment);
+    if (!is_memory(p)) return MAX(p->is.used, usable_bytes(p, allotment));
     if (!p->ledger.own->is_primary && !p->is_starting) allotment = MIN(allotment, p->is.used);
     return MAX(p->is.used - (int64_t)p->lending->budget->tolerated_bytes, allotment);
 }
@@ -189,6 +197,8 @@ static struct allotment_limits read_limits(struct pool *p, bool is_lowered) {
     if (move_is_active(&l->guard->record.move)) l->freed_us = now_us + FREE_US;
     bool is_moving = now_us < l->freed_us; /* so some keys are on two shards */
     p->totals = ledger_read(&p->ledger, now_us);
+    p->totals.surplus =
+        usable_bytes(p, p->totals.surplus); /* or shards would pass one segment back and forth */
     if (is_lowered) p->settled_us = p->limit_before_move = 0;
     bool may_lack_shares = p->totals.has_unseen || now_us < p->settled_us;
     if (held <= p->totals.room || is_moving || p->is_starting || may_lack_shares) p->balanced_us = now_us;
@@ -196,7 +206,7 @@ static struct allotment_limits read_limits(struct pool *p, bool is_lowered) {
     struct allotment_facts facts = {.share = p->is.share,
                                     .allotment = allotment,
                                     .held = held,
-                                    .spare = MAX(held - least_allotment(p), 0),
+                                    .spare = MAX(held - usable_bytes(p, least_allotment(p)), 0),
                                     .entitled = entitled_bytes(p),
                                     .cap = cap_bytes(p),
                                     .may_borrow = may_borrow(p),
@@ -209,10 +219,8 @@ static struct allotment_limits read_limits(struct pool *p, bool is_lowered) {
 static bool publish(struct pool *p, int64_t allotment, int64_t goal) {
     int64_t held = held_bytes(p, allotment);
     bool asks = allotment < goal && allotment < (least_allotment(p) + goal) / 2;
-    return ledger_publish(&p->ledger, held,
-                          !may_borrow(p) ? held
-                          : asks         ? goal
-                                         : MIN(least_allotment(p), held));
+    int64_t need = asks ? goal : MIN(least_allotment(p), held);
+    return ledger_publish(&p->ledger, held, may_borrow(p) ? usable_bytes(p, need) : held);
 }
 
 static void update_in_group(struct pool *p, bool is_lowered) {
