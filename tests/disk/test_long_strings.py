@@ -57,6 +57,19 @@ def test_long_strings_stay_readable(sandbox, event):
     assert server.info("everything").get("disk_blocking_reads", 0) == 0
 
 
+def test_writers_wait_while_a_long_string_takes_each_segment_that_the_cleaner_frees(sandbox):
+    """Every segment is partly dead, but too little of the file to be cleaned in advance. No tick helps in time."""
+    server = sandbox.server("--maxmemory", "8mb", "--maxdisk", "32mb", "--disk-segment-bytes", "256kb", "--hz", 1, "--save", "")
+    client = server.client()
+    for prefix, megabytes in ("old", 22), ("new", 9):
+        keys = store(client, prefix, megabytes, 8000)
+        send_values_to_disk([server])
+        client.delete(*keys[::5], *keys[2::5])
+    for n in range(3):
+        assert client.set("long%d" % n, value("long", 2 * MB))
+    assert client.set("short", 1)
+
+
 @pytest.mark.fixed_slots
 def test_long_strings_move_to_another_shard(sandbox):
     deployment = start_shards(sandbox, 2, OPTIONS)
