@@ -26,11 +26,17 @@
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
 #define DATABASES 3
 #define KEYS      400 /* small ones */
 #define LARGE     6   /* of each type */
 #define MEMBERS   600
 #define LONG      (int)(3 * STRING_WALK_PIECE + STRING_WALK_MIN) /* bytes of a string */
+
+/* A reply stays unread for about so many commands, of which one changes its string. */
+#define LATE_COMMANDS 64
 
 /* What the sink saw, or the model holds: "<db>:<key>" → value as text. */
 struct copy {
@@ -62,9 +68,7 @@ struct sum {
 };
 
 static uint64_t mix(uint64_t h, const void *bytes, size_t len) {
-    for (size_t i = 0; i < len; i++)
-        h = (h ^ ((const unsigned char *)bytes)[i]) * 1099511628211ULL;
-    return (h ^ len) * 0x9e3779b97f4a7c15ULL;
+    return XXH3_64bits_withSeed(bytes, len, h);
 }
 
 static void add_element(struct sum *sum, struct slice name, struct slice value, double score) {
@@ -558,7 +562,7 @@ static void compact_a_little(struct engine *e, struct rng *rng) {
 static void random_command(struct engine *e, struct rng *rng) {
     if (compaction) compact_a_little(e, rng);
     reaper_step(e->keyspace.reaper, 100);
-    if (rng_below(rng, 8) == 0) late_asks(e, (unsigned)rng_below(rng, LARGE));
+    if (rng_below(rng, LATE_COMMANDS) == 0) late_asks(e, (unsigned)rng_below(rng, LARGE));
     switch (rng_below(rng, 4)) {
     case 0: small_command(e, rng); break;
     case 1: large_command(e, rng); break;
@@ -668,7 +672,8 @@ static bool walk_once(struct engine *e, struct rng *rng, const char *spoiled) {
     while (more) {
         for (uint64_t n = rng_below(rng, 20); n > 0; n--)
             random_command(e, rng);
-        more = walk_step(&e->keyspace, rng_below(rng, 5) + 1);
+        /* Most steps are short. A rare long one keeps the walk of a large keyspace cheap. */
+        more = walk_step(&e->keyspace, rng_below(rng, rng_below(rng, 32) ? 5 : 1500) + 1);
     }
     assert_true(seen.ended);
     assert_null(seen.aborted);
