@@ -668,6 +668,10 @@ uint32_t listpack_append_element(void *lp, const void *run) {
 static size_t valid_element(const uint8_t *p, const uint8_t *end) {
     size_t room = (size_t)(end - p);
     uint8_t first = *p;
+    if (likely(is_short_string(first))) {
+        size_t size = size_at(p);
+        return size <= room && p[size - 1] == size - 1 ? size : 0;
+    }
     if (first > 0xf4) return 0;
     if (first >= 0xc0 && room < 2) return 0;
     if (first == 0xf0 && room < 5) return 0;

@@ -19,6 +19,7 @@
 #define COPIED_BYTES_MAX ((size_t)1 << 30)
 /* Up to so many elements, looking at all those behind each is cheaper than a table. */
 #define COMPARED_MAX 12
+#define HASHED_GROUP 64
 
 /* Elements of the string that make one of the value. */
 static unsigned step_of(const struct rdb_blob_form *f) {
@@ -39,7 +40,8 @@ static bool any_twice_compared(const void *lp, unsigned step) {
 }
 
 /* Each distinct element takes the first free slot from where its hash points. At most a quarter of them are
- * used, because a collision costs a mispredicted branch and a comparison. */
+ * used, because a collision costs a mispredicted branch and a comparison. A group is hashed before it is
+ * entered, because a processor that does not speculate past stores would wait for each hash. */
 static __attribute__((flatten)) bool any_twice_hashed(const void *lp, uint32_t count, unsigned step,
                                                       const struct hash_secret *secret) {
     size_t slots = 1;
@@ -48,12 +50,19 @@ static __attribute__((flatten)) bool any_twice_hashed(const void *lp, uint32_t c
     uint32_t *table = mem_zalloc(slots * sizeof(*table));
     char digits[LISTPACK_INT_CHARS];
     bool twice = false;
-    for (uint32_t at = listpack_first(lp); count > 0 && !twice; count--, at = listpack_skip(lp, at, step)) {
-        struct slice s = listpack_get(lp, at, digits);
-        size_t slot = hash_slice(secret, s) & (slots - 1);
-        for (; table[slot] && !twice; slot = (slot + 1) & (slots - 1))
-            twice = listpack_equals(lp, table[slot], s);
-        table[slot] = at;
+    for (uint32_t at = listpack_first(lp), group; count > 0 && !twice; count -= group) {
+        uint32_t offsets[HASHED_GROUP], hashes[HASHED_GROUP];
+        group = count < HASHED_GROUP ? count : HASHED_GROUP;
+        for (uint32_t i = 0; i < group; i++, at = listpack_skip(lp, at, step)) {
+            offsets[i] = at;
+            hashes[i] = (uint32_t)hash_slice(secret, listpack_get(lp, at, digits));
+        }
+        for (uint32_t i = 0; i < group && !twice; i++) {
+            size_t slot = hashes[i] & (slots - 1);
+            for (; table[slot] && !twice; slot = (slot + 1) & (slots - 1))
+                twice = listpack_equals(lp, table[slot], listpack_get(lp, offsets[i], digits));
+            table[slot] = offsets[i];
+        }
     }
     mem_free_sized(table, slots * sizeof(*table));
     return twice;
@@ -65,7 +74,7 @@ static bool any_twice(const void *lp, unsigned step, const struct hash_secret *s
     return count <= COMPARED_MAX ? any_twice_compared(lp, step) : any_twice_hashed(lp, count, step, secret);
 }
 
-static bool score_of(struct slice text, double *score) {
+static __attribute__((noinline)) bool score_of(struct slice text, double *score) {
     return num_parse_double(text.ptr, text.len, score) && !isnan(*score);
 }
 
@@ -75,7 +84,7 @@ static bool members_ascend(const void *lp, uint32_t first, uint32_t second) {
 }
 
 /* Whether pairs of member and score are in the order of a sorted set. */
-static bool in_order(const void *lp) {
+static __attribute__((flatten)) bool in_order(const void *lp) {
     char digits[LISTPACK_INT_CHARS];
     double score, last_score = -INFINITY;
     for (uint32_t member = listpack_first(lp), last = 0; member;) {

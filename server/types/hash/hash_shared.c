@@ -224,17 +224,21 @@ struct entry *hash_shared_create(struct hash_templates *registry, struct slice k
     return e;
 }
 
-struct entry *hash_share(struct hash_templates *registry, struct entry *e) {
-    const char *lp = entry_payload(e);
+/* False if the fields of the lean listpack cannot be shared. */
+static __attribute__((flatten)) bool draft_add_listpack(struct draft *d, const char *lp) {
     char digits[LISTPACK_INT_CHARS]; /* a name that needs them is refused */
+    for (uint32_t at = listpack_first(lp); at; at = listpack_lean_next(lp, at)) {
+        if (!field_list_add(&d->fields, listpack_get(lp, at, digits))) return false;
+        at = listpack_lean_next(lp, at);
+        if (!draft_add_elements(d, lp + at, listpack_run_skip(lp + at, 1))) return false;
+    }
+    return true;
+}
+
+struct entry *hash_share(struct hash_templates *registry, struct entry *e) {
     struct draft d;
     draft_init(&d, NULL);
-    for (uint32_t at = listpack_first(lp); at; at = listpack_lean_next(lp, at)) {
-        if (!field_list_add(&d.fields, listpack_get(lp, at, digits))) return e;
-        at = listpack_lean_next(lp, at);
-        if (!draft_add_elements(&d, lp + at, listpack_run_skip(lp + at, 1))) return e;
-    }
-    draft_store(&d, registry, NULL, &e);
+    if (draft_add_listpack(&d, entry_payload(e))) draft_store(&d, registry, NULL, &e);
     return e;
 }
 

@@ -547,6 +547,33 @@ static void payload(uint8_t type, const char *bytes, size_t len) {
 }
 #define EXPECT_DAMAGED(type, literal) (payload(type, literal, sizeof(literal) - 1), expect_damaged())
 
+/* Makes the payload of a hash in which field number `second` has the name of field number `first`. */
+static void hash_with_repeated_field(int fields, int first, int second) {
+    char lp[4096], name[16];
+    listpack_init(lp);
+    for (int i = 0; i < fields; i++) {
+        int number = i == second ? first : i;
+        listpack_append(lp, (struct slice){name, (size_t)sprintf(name, number % 2 ? "%d" : "f%d", number)});
+        listpack_append(lp, SLICE("f0"));
+    }
+    struct rdb_out out = {.unmarked = true};
+    rdb_put_string(&out, (struct slice){lp, listpack_bytes(lp)});
+    payload(RDB_HASH_LISTPACK, out.bytes.ptr, out.bytes.len);
+    rdb_out_deinit(&out);
+}
+
+static void test_a_repeated_field_is_found_anywhere(void **state) {
+    enum { FIELDS = 130 };
+    for (int second = 0; second < FIELDS; second++) {
+        for (int first = second - 1; first >= 0; first -= 7) {
+            hash_with_repeated_field(FIELDS, first, second);
+            expect_damaged();
+        }
+        hash_with_repeated_field(second + 1, 0, 0);
+        value_free(read_dump(DUMP_OK));
+    }
+}
+
 static void test_refused_payloads(void **state) {
     EXPECT_DAMAGED(RDB_STRING, "");
     EXPECT_DAMAGED(RDB_STRING, "\x05"
@@ -848,6 +875,7 @@ int main(void) {
         TEST(test_old_blobs),
         TEST(test_intsets),
         TEST(test_old_scores),
+        TEST(test_a_repeated_field_is_found_anywhere),
         TEST(test_refused_payloads),
         TEST(test_streams_from_outside),
         TEST(test_a_stream_that_miscounts),
