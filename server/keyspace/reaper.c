@@ -130,7 +130,9 @@ void reaper_take_entry(struct reaper *reaper, struct entry *entry) {
 }
 
 void reaper_dispose(struct reaper *reaper, struct entry *entry) {
-    if (value_effort(entry) >= REAPER_EFFORT_MIN)
+    size_t effort = value_effort(entry);
+    if (effort >= REAPER_EFFORT_MIN &&
+        (entry_type(entry) != VALUE_STRING || effort >= REAPER_STRING_EFFORT_MIN))
         reaper_take_entry(reaper, entry);
     else
         value_free(entry);

@@ -18,6 +18,8 @@ struct reaper;
 
 /* Values of fewer allocations than this are freed on the spot. */
 #define REAPER_EFFORT_MIN 64
+/* So is a string below about 2 MiB: freeing its one allocation costs less than waking a helper. */
+#define REAPER_STRING_EFFORT_MIN 128
 
 /* io (borrowed) runs the jobs; NULL: none, reaper_step does the work. */
 struct reaper *reaper_create(struct io *io, struct memory_budget *memory);

@@ -56,7 +56,7 @@ start_server {tags {slices torc}} {
 
     test "Few elements that are large are freed away from the command, too" {
         r flushall
-        set large [string repeat x 2000000]
+        set large [string repeat x 2100000]
         foreach fill {{hset k f} {rpush k} {linsert k before x} {sadd k} {zadd k 1} {xadd k * f} {set k}} {
             if {[lindex $fill 0] eq "linsert"} { r rpush k x }
             r {*}$fill $large

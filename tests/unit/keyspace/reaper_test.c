@@ -37,9 +37,9 @@ static int eat_all(struct engine *e, size_t budget) {
 
 /* The first use of a command takes memory for its statistics. */
 static void warm_up(struct engine *e) {
-    static const char *const commands[] = {"SET a b", "HSET h f v", "PEXPIRE a 100000", "GET a",
-                                           "DBSIZE",  "TYPE a",     "FLUSHDB",          "SET a b",
-                                           "DEL a h", "FLUSHALL",   "FLUSHDB"};
+    static const char *const commands[] = {"SETRANGE a 0 b", "HSET h f v", "PEXPIRE a 100000", "GET a",
+                                           "DBSIZE",         "TYPE a",     "FLUSHDB",          "SET a b",
+                                           "DEL a h",        "FLUSHALL",   "FLUSHDB"};
     for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++)
         engine_run(e, commands[i]);
     while (!reaper_step(e->keyspace.reaper, SIZE_MAX)) {
@@ -53,7 +53,8 @@ static void what_is_small_goes_at_once(void **state) {
     int64_t empty = engine_used(&e);
     make_hash(&e, "h", 20);
     engine_run(&e, "SET s value");
-    engine_run(&e, "DEL h s");
+    engine_run(&e, "SETRANGE long 1100000 x");
+    engine_run(&e, "DEL h s long");
     assert_int_equal(reaper_pending(e.keyspace.reaper), 0);
     assert_false(reaper_due(e.keyspace.reaper));
     engine_run(&e, "FLUSHALL"); /* the empty table as well */

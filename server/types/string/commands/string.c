@@ -21,9 +21,6 @@
 #include "server/types/string/commands/string_common.h"
 #include "server/types/string/commands/string_compare.h"
 
-/* An old value below 2 MiB is freed at once, so that the next one reuses its memory and no helper wakes. */
-#define OVERWRITE_EFFORT_MAX (2 * REAPER_EFFORT_MIN)
-
 /* The memory that a large argument was received into; NULL: it has none of its own. */
 static struct heap_string *find_large(const struct session *s, struct slice value) {
     for (const struct large_arg *arg = s->large; arg; arg = arg->next)
@@ -37,7 +34,7 @@ static void put_value(struct call *call, struct key_ref *ref, struct slice value
     struct entry *e = key_entry(ref);
     if (e) key_overwritten(call, ref, entry_type(e), VALUE_STRING);
     if (unlikely(e == NULL || entry_type(e) != VALUE_STRING || entry_is_cold(e) ||
-                 (entry_encoding(e) == ENC_HEAP && value_effort(e) >= OVERWRITE_EFFORT_MAX))) {
+                 (entry_encoding(e) == ENC_HEAP && value_effort(e) >= REAPER_STRING_EFFORT_MIN))) {
         key_store(call, ref,
                   heap ? string_create_heap(ref->name, heap, deadline_ms)
                        : string_create(ref->name, value, deadline_ms));
