@@ -7,11 +7,14 @@
  * if both fit with room to spare; nothing else is balanced. */
 #include "server/ds/pack_tree.h"
 #include "common/base/panic.h"
+#include "common/base/prefetch.h"
 #include "common/base/slab.h"
 
 #define CHILDREN   63
 #define JOIN_BELOW (CHILDREN / 4)     /* children: then a branch looks for a neighbour, */
 #define JOINED_MAX (CHILDREN / 4 * 3) /* and together they may have so many */
+
+#define FREED_AHEAD 4 /* packs that are fetched while others are freed */
 
 struct branch {
     size_t used;
@@ -198,7 +201,11 @@ struct pack *pack_tree_pop(struct pack_tree *t, bool front) {
 
 bool pack_tree_deinit_step(struct pack_tree *t, size_t *budget) {
     while (t->packs && *budget) {
-        struct pack *p = pack_tree_pop(t, false);
+        struct pack_cursor c;
+        pack_cursor_end(&c, t, false);
+        const struct branch *last = c.path[t->levels - 1].branch;
+        if (last->used > FREED_AHEAD) prefetch(last->child[last->used - 1 - FREED_AHEAD]);
+        struct pack *p = pack_cursor_remove(&c);
         pack_destroy(&p);
         --*budget;
     }
