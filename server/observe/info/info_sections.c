@@ -20,12 +20,18 @@
 #include "server/observe/process/process_options.h"
 #include "server/script/scripts.h"
 #include "server/types/hash/hash_template.h"
-#include <unistd.h>
 
 #define LINE(out, ...) buf_printf(out, __VA_ARGS__)
 
 static void put_u64(struct buf *out, const char *name, uint64_t value) {
-    LINE(out, "%s:%llu\r\n", name, (unsigned long long)value);
+    size_t len = strlen(name);
+    buf_reserve(out, len + NUM_INT64_CHARS_MAX + sizeof(":\r\n"));
+    char *at = mempcpy(out->ptr + out->len, name, len);
+    *at++ = ':';
+    at += num_format_uint64(at, value);
+    *at++ = '\r';
+    *at++ = '\n';
+    out->len = (size_t)(at - out->ptr);
 }
 
 static void put_human(struct buf *out, const char *name, uint64_t bytes) {
@@ -139,10 +145,9 @@ static void write_memory(struct buf *out, void *module) {
     put_u64(out, "allocator_active", r.heap.active);
     put_u64(out, "allocator_resident", r.heap.resident);
     put_u64(out, "allocator_muzzy", r.heap.muzzy);
-    put_human(out, "total_system_memory",
-              (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE));
+    put_human(out, "total_system_memory", r.machine);
     write_scripts(out, sys->scripts);
-    put_u64(out, "used_memory_hash_templates", hash_templates_totals(ks->hash_templates).bytes);
+    put_u64(out, "used_memory_hash_templates", hash_templates_bytes(ks->hash_templates));
     put_human(out, "maxmemory", ks->conf.maxmemory);
     put_option(out, sys, "maxmemory_policy", "maxmemory-policy");
     put_u64(out, "maxmemory_fits", memory_watch_fits(&sys->memory_watch));

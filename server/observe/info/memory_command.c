@@ -73,8 +73,9 @@ static void put_database(struct resp_writer *w, const struct database *db, size_
     snprintf(name, sizeof(name), "db.%d", db->index);
     resp_bulk_cstr(w, name);
     resp_map(w, 3);
-    put_int(w, "overhead.hashtable.main", memory_tables_bytes(db), &inner);
-    put_int(w, "overhead.hashtable.expires", memory_deadlines_bytes(db), &inner);
+    struct tables_bytes tables = memory_tables_bytes(db);
+    put_int(w, "overhead.hashtable.main", tables.buckets, &inner);
+    put_int(w, "overhead.hashtable.expires", tables.deadlines, &inner);
     put_int(w, "overhead.hashtable.slot-to-keys", memory_slots_bytes(db), &inner);
     ++*pairs;
 }
@@ -100,7 +101,7 @@ static void cmd_memory_stats(struct call *call) {
     put_int(w, "lua.caches", scripts.eval_scripts, &n);
     put_int(w, "functions.caches", scripts.function_libraries, &n);
     put_int(w, "script.VMs", scripts.eval_vm + scripts.function_vm, &n);
-    put_int(w, "hash.templates", hash_templates_totals(call->keyspace->hash_templates).bytes, &n);
+    put_int(w, "hash.templates", hash_templates_bytes(call->keyspace->hash_templates), &n);
     for (int i = 0; i < call->keyspace->conf.databases; i++) {
         const struct database *db = call->keyspace->databases[i];
         if (db && database_count(db)) put_database(w, db, &n);

@@ -2,6 +2,7 @@
  * counts as data: so the share of data is an upper bound, as in Redis. */
 #include "server/observe/info/memory_report.h"
 #include "common/base/slab_pool.h"
+#include "common/service/limits.h"
 #include "common/service/process.h"
 #include "server/cluster/cluster.h"
 #include "server/keyspace/database.h"
@@ -21,17 +22,13 @@ static uint32_t next_table(const struct database *db, uint32_t from) {
     return db->slots ? slot_index_next(db->slots, from, NULL) : from;
 }
 
-size_t memory_tables_bytes(const struct database *db) {
-    size_t bytes = 0;
-    for (uint32_t t = next_table(db, 0); t < db->table_count; t = next_table(db, t + 1))
-        bytes += table_bytes(&db->tables[t].table);
-    return bytes;
-}
-
-size_t memory_deadlines_bytes(const struct database *db) {
-    size_t bytes = 0;
-    for (uint32_t t = next_table(db, 0); t < db->table_count; t = next_table(db, t + 1))
-        if (db->tables[t].table.deadlines) bytes += deadlines_bytes(db->tables[t].table.deadlines);
+struct tables_bytes memory_tables_bytes(const struct database *db) {
+    struct tables_bytes bytes = {0};
+    for (uint32_t t = next_table(db, 0); t < db->table_count; t = next_table(db, t + 1)) {
+        const struct table *table = &db->tables[t].table;
+        bytes.buckets += table_bytes(table);
+        if (table->deadlines) bytes.deadlines += deadlines_bytes(table->deadlines);
+    }
     return bytes;
 }
 
@@ -76,8 +73,10 @@ static const struct memory_sample *recent_sample(struct system *sys) {
     struct memory_sample *s = &sys->memory_sample;
     int64_t now_us = io_now_us(sys->io), used = sys->keyspace->account->used;
     if (now_us < s->valid_until_us && llabs(used - s->used) < SAMPLE_DRIFT_MAX) return s;
-    *s = (struct memory_sample){
-        .valid_until_us = now_us + SAMPLE_VALID_US, .used = used, .rss = process_resident_bytes()};
+    *s = (struct memory_sample){.valid_until_us = now_us + SAMPLE_VALID_US,
+                                .used = used,
+                                .rss = process_resident_bytes(),
+                                .machine = limits_machine_memory_bytes()};
     mem_allocator_stats(&s->heap);
     return s;
 }
@@ -85,7 +84,8 @@ static const struct memory_sample *recent_sample(struct system *sys) {
 void memory_report(struct system *sys, struct memory_report *r) {
     const struct keyspace *ks = sys->keyspace;
     const struct memory_sample *sample = recent_sample(sys);
-    *r = (struct memory_report){.startup = sys->startup_bytes, .rss = sample->rss, .heap = sample->heap};
+    *r = (struct memory_report){
+        .startup = sys->startup_bytes, .rss = sample->rss, .machine = sample->machine, .heap = sample->heap};
     system_note_peak(sys);
     add_up_buffers(sys, r);
     r->used = (uint64_t)ks->account->used;
@@ -93,8 +93,8 @@ void memory_report(struct system *sys, struct memory_report *r) {
     if (sys->client_bytes) sys->client_bytes(sys->client_owner, &r->clients_normal, &r->clients_replicas);
     for (int i = 0; i < ks->conf.databases; i++) {
         if (ks->databases[i] == NULL) continue;
-        r->tables += memory_tables_bytes(ks->databases[i]) + memory_deadlines_bytes(ks->databases[i]) +
-                     memory_slots_bytes(ks->databases[i]);
+        struct tables_bytes tables = memory_tables_bytes(ks->databases[i]);
+        r->tables += tables.buckets + tables.deadlines + memory_slots_bytes(ks->databases[i]);
         r->keys += database_count(ks->databases[i]);
     }
     r->overhead = r->startup + r->clients_normal + r->clients_replicas + r->backlog + r->sync_buffer +

@@ -7,6 +7,7 @@
 
 struct memory_report {
     uint64_t used, peak, startup, rss;
+    uint64_t machine; /* all its memory */
     uint64_t clients_normal, clients_replicas;
     uint64_t backlog;     /* the replication stream in memory, with what waits for slow replicas */
     uint64_t sync_buffer; /* the stream that waits for the end of a full sync */
@@ -26,8 +27,10 @@ struct memory_report {
 void memory_report(struct system *sys, struct memory_report *out);
 
 /* Bytes of a database's tables, of its index of deadlines, and of what it needs to find a slot's table. */
-size_t memory_tables_bytes(const struct database *db);
-size_t memory_deadlines_bytes(const struct database *db);
+struct tables_bytes {
+    size_t buckets, deadlines;
+};
+struct tables_bytes memory_tables_bytes(const struct database *db);
 size_t memory_slots_bytes(const struct database *db);
 
 /* The report of MEMORY DOCTOR. */

@@ -29,7 +29,7 @@ struct scripts;
 struct memory_sample {
     int64_t valid_until_us;
     int64_t used; /* used_memory at that time */
-    uint64_t rss;
+    uint64_t rss, machine;
     struct mem_allocator_stats heap;
 };
 

@@ -268,6 +268,10 @@ struct template_totals hash_templates_totals(const struct hash_templates *regist
     return totals;
 }
 
+size_t hash_templates_bytes(const struct hash_templates *registry) {
+    return registry->bytes;
+}
+
 static bool name_is_used(const struct hash_template *t, unsigned number) {
     return t->subsets == NULL || __atomic_load_n(&t->subsets->with_name[number], __ATOMIC_RELAXED) ||
            __atomic_load_n(&t->subsets->hashes, __ATOMIC_RELAXED) < hashes_of(t);

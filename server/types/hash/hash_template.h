@@ -118,6 +118,8 @@ struct template_totals {
     uint64_t saved_bytes;              /* about how much more memory the hashes would take as listpacks */
 };
 struct template_totals hash_templates_totals(const struct hash_templates *registry);
+/* The `bytes` of the totals, without a walk. */
+size_t hash_templates_bytes(const struct hash_templates *registry);
 /* Frees some templates that no hash uses. Call it once a second. */
 void hash_templates_sweep(struct hash_templates *registry);
 
