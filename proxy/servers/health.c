@@ -188,9 +188,11 @@ static bool has_answered(const struct servers *s, uint16_t shard) {
 
 unsigned health_slots_served(const struct servers *s) {
     unsigned count = 0;
-    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
-        uint16_t shard = s->map->owner[slot];
-        count += shard != TOPOLOGY_NONE && is_usable(s, shard) && has_answered(s, shard);
+    for (unsigned first = 0, end = 0; first < SLOTS_COUNT; first = end) {
+        uint16_t shard = s->map->owner[first];
+        while (end < SLOTS_COUNT && s->map->owner[end] == shard)
+            end++;
+        if (shard != TOPOLOGY_NONE && is_usable(s, shard) && has_answered(s, shard)) count += end - first;
     }
     return count;
 }

@@ -15,6 +15,7 @@
 #include "proxy/commands/stats/shard_fields.h"
 #include <stdio.h>
 
+#define NAME_BUCKETS 1024
 #define DECIMALS_MAX 6
 #define NUMBER_MAX   1e20 /* no counter is larger */
 
@@ -49,7 +50,8 @@ struct shard_info {
     struct index *indexes;  /* owned */
     unsigned source_count, index_count, missing;
     bool has_answer;
-    double fullest; /* the highest fill_of */
+    double fullest;                 /* the highest fill_of */
+    uint16_t by_name[NAME_BUCKETS]; /* a hash table of positions in shard_fields, plus 1 */
     int databases;
     struct database db[];
 };
@@ -68,14 +70,27 @@ void shard_info_destroy(struct shard_info **info) {
 
 /* --- reading --- */
 
-/* Searches from *at on, because servers list their fields in about the table's order. */
-static bool find_field(struct slice name, unsigned *at) {
-    for (unsigned left = shard_field_count; name.len && left; left--) {
-        const char *candidate = shard_fields[*at].name;
-        if (candidate[0] == name.ptr[0] && slice_eq(name, slice_of(candidate))) return true;
-        if (++*at == shard_field_count) *at = 0;
+/* The bucket that has the name, or else the empty one where it belongs. */
+static unsigned bucket_of(const struct shard_info *info, struct slice name) {
+    unsigned at = upstream_hash(name) % NAME_BUCKETS;
+    while (info->by_name[at] && !slice_eq(name, slice_of(shard_fields[info->by_name[at] - 1].name)))
+        at = (at + 1) % NAME_BUCKETS;
+    return at;
+}
+
+static void index_fields(struct shard_info *info) {
+    must(shard_field_count < NAME_BUCKETS / 2);
+    for (unsigned i = 0; i < shard_field_count; i++) {
+        unsigned at = bucket_of(info, slice_of(shard_fields[i].name));
+        must(info->by_name[at] == 0);
+        info->by_name[at] = (uint16_t)(i + 1);
     }
-    return false;
+}
+
+static bool find_field(const struct shard_info *info, struct slice name, unsigned *at) {
+    unsigned found = info->by_name[bucket_of(info, name)];
+    if (found) *at = found - 1;
+    return found != 0;
 }
 
 static void add_word(struct value *v, struct slice word, struct slice if_different) {
@@ -114,7 +129,7 @@ static void add_number(struct value *v, enum field_rule rule, struct slice text)
 static void add_fields(struct shard_info *info, struct slice text, bool is_new_host) {
     unsigned at = 0;
     for (struct slice name, value; info_text_next(&text, &name, &value);) {
-        if (!find_field(name, &at)) continue;
+        if (!find_field(info, name, &at)) continue;
         enum field_rule rule = shard_fields[at].rule;
         if (rule == FIELD_STATUS || rule == FIELD_WORD)
             add_word(&info->values[at], value, rule == FIELD_WORD ? SLICE("mixed") : SLICE("err"));
@@ -137,11 +152,21 @@ static double item(struct slice value, const char *name) {
                : 0;
 }
 
+/* The text from the first line with this prefix on; empty if there is none. A search is cheaper than
+ * splitting all lines. */
+static struct slice from_line(struct slice text, const char *newline_and_prefix) {
+    if (info_text_after(text, newline_and_prefix + 1).len) return text;
+    const char *at =
+        text.len ? memmem(text.ptr, text.len, newline_and_prefix, strlen(newline_and_prefix)) : NULL;
+    return at ? (struct slice){at, text.len - (size_t)(at - text.ptr)} : SLICE("");
+}
+
 /* While slots move, a server also counts copies of another's keys. It tells only their total, so each of its
  * databases loses the same share. */
 static void add_databases(struct shard_info *info, struct slice text) {
     double total = 0, copies = (double)info_text_int(text, "cluster_kept_keys");
     int number;
+    text = from_line(text, "\ndb");
     for (struct slice rest = text, value; info_text_next_database(&rest, &number, &value);)
         total += item(value, "keys");
     if (copies < 0 || copies >= total) return;
@@ -201,7 +226,7 @@ static void add_reply(struct shard_info *info, struct source *source, struct sli
     info->has_answer = true;
     add_fields(info, token.text, is_new_host);
     add_databases(info, token.text);
-    add_indexes(info, token.text);
+    add_indexes(info, from_line(token.text, "\nsearch_index"));
     double fill = fill_of(token.text);
     if (fill > info->fullest) info->fullest = fill;
 }
@@ -247,6 +272,7 @@ void shard_info_collect(struct request *whole, const struct slice *sections, int
                                 .sources = mem_alloc((s->map->shard_count + 1) * sizeof(*info->sources)),
                                 .values = mem_zalloc(shard_field_count * sizeof(*info->values)),
                                 .databases = databases};
+    index_fields(info);
     TOPOLOGY_FOR(shard, s->map) {
         bool counts = !s->map->can_migrate || servers_has_slots(s, shard);
         info->missing += counts;
@@ -273,9 +299,9 @@ double shard_info_keys(const struct shard_info *info) {
     return keys;
 }
 
-static unsigned field_named(const char *name) {
+static unsigned field_named(const struct shard_info *info, const char *name) {
     unsigned at = 0;
-    bool exists = find_field(slice_of(name), &at);
+    bool exists = find_field(info, slice_of(name), &at);
     must(exists);
     return at;
 }
@@ -285,12 +311,22 @@ static long double number_at(const struct shard_info *info, unsigned at) {
     const struct value *values = info->values;
     if (f->rule != FIELD_RATIO && f->rule != FIELD_PERCENT) return values[at].number;
     long double base =
-        values[field_named(f->to)].number - (f->less ? values[field_named(f->less)].number : 0);
-    return base > 0 ? values[field_named(f->of)].number / base * (f->rule == FIELD_PERCENT ? 100 : 1) : 0;
+        values[field_named(info, f->to)].number - (f->less ? values[field_named(info, f->less)].number : 0);
+    return base > 0 ? values[field_named(info, f->of)].number / base * (f->rule == FIELD_PERCENT ? 100 : 1)
+                    : 0;
 }
 
 double shard_info_number(const struct shard_info *info, const char *name) {
-    return (double)number_at(info, field_named(name));
+    return (double)number_at(info, field_named(info, name));
+}
+
+/* Most fields are integers, which are much cheaper to format. */
+static void write_number(const char *name, const struct value *v, long double number, struct buf *out) {
+    const char *unit = v->has_percent_sign ? "%" : "";
+    if (v->decimals == 0 && number >= 0 && number < INT64_MAX && number == (long long)number)
+        buf_printf(out, "%s:%lld%s\r\n", name, (long long)number, unit);
+    else
+        buf_printf(out, "%s:%.*Lf%s\r\n", name, v->decimals, number, unit);
 }
 
 static void write_field(const struct shard_info *info, unsigned at, const char *name, struct buf *out) {
@@ -300,8 +336,7 @@ static void write_field(const struct shard_info *info, unsigned at, const char *
     if (rule == FIELD_STATUS || rule == FIELD_WORD || rule == FIELD_WORST)
         buf_printf(out, "%s:%s\r\n", name, v->word);
     else
-        buf_printf(out, "%s:%.*Lf%s\r\n", name, v->decimals, number_at(info, at),
-                   v->has_percent_sign ? "%" : "");
+        write_number(name, v, number_at(info, at), out);
     if (!shard_fields[at].has_human) return;
     num_format_memory_human(human, v->number < 0            ? 0
                                    : v->number < UINT64_MAX ? (uint64_t)v->number
@@ -343,7 +378,7 @@ void shard_info_write(const struct shard_info *info, const char *section, struct
     if (strcmp(section, "keyspace") == 0) write_databases(info, out);
     if (strcmp(section, "search") == 0) write_indexes(info, out);
     if (strcmp(section, "memory") != 0) return;
-    write_field(info, field_named("used_memory"), "servers_used_memory", out);
+    write_field(info, field_named(info, "used_memory"), "servers_used_memory", out);
     buf_printf(out, "proxy_fullest_shard_perc:%.2f\r\nproxy_shards_missing:%u\r\n", 100 * info->fullest,
                info->missing);
 }
