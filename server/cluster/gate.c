@@ -18,7 +18,6 @@
 #include "common/base/panic.h"
 #include "common/commands/across.h"
 #include "server/cluster/cluster_int.h"
-#include "server/cluster/only_shard.h"
 #include "server/exec/silent_close.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/proxy_session.h"
@@ -140,7 +139,7 @@ static bool follows_redirects(const struct cluster *c, const struct call *call) 
 }
 
 static bool is_dismissed(const struct cluster *c, const struct session *s) {
-    return s->id < c->dismissed_below_id && cluster_closes_instead_of_error(s);
+    return s->id < c->dismissed_below_id && silent_close_applies(s);
 }
 
 /* --- while slots move --- */

@@ -2,7 +2,6 @@
 #include "server/cluster/only_shard.h"
 #include "common/record/record.h"
 #include "server/cluster/cluster_int.h"
-#include "server/keyspace/request/proxy_session.h"
 
 const bool *cluster_only_shard_flag(const struct cluster *c) {
     return &c->is_only_shard;
@@ -10,10 +9,6 @@ const bool *cluster_only_shard_flag(const struct cluster *c) {
 
 bool cluster_serves_sentinel_mode(const struct cluster *c) {
     return !cluster_enabled(c) || c->is_only_shard;
-}
-
-bool cluster_closes_instead_of_error(const struct session *s) {
-    return !proxy_session_is(s) && !(s->flags & (SESSION_INTERNAL | SESSION_PEER | SESSION_REDIRECTS));
 }
 
 void cluster_set_readable(struct cluster *c, bool is_readable) {

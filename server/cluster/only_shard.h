@@ -31,8 +31,6 @@ struct cluster_clients {
 const bool *cluster_only_shard_flag(const struct cluster *c);
 /* Whether clients may be in Sentinel mode: this is the only shard, or cluster mode is off. */
 bool cluster_serves_sentinel_mode(const struct cluster *c);
-/* Whether a former primary closes `s` instead of sending an error that its library may not survive. */
-bool cluster_closes_instead_of_error(const struct session *s);
 /* Set while the guard lets this replica answer all readers. Otherwise a read is redirected, because a cluster
  * client follows MOVED, and would fail at the guard's error. */
 void cluster_set_readable(struct cluster *c, bool is_readable);

@@ -110,7 +110,7 @@ static void dismiss_clients_soon(struct guard *g, bool replaced) {
 
 static const char *close_blocked_client(void *owner, const struct call *call) {
     struct session *s = call->session;
-    if (!cluster_closes_instead_of_error(s)) return NULL;
+    if (!silent_close_applies(s)) return NULL;
     silent_close(s);
     return "UNBLOCKED this server is no longer the primary"; /* ends the wait, but is not sent */
 }
