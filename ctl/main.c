@@ -136,6 +136,10 @@ static void read_command_line(struct ctl *c, struct command_line *line, int argc
     for (int at = 1; at < argc;) {
         bool raw = line->command && (line->command->flags & CTL_RAW_WORDS);
         int taken = raw ? 0 : ctl_take_option(options, argc - at, argv + at);
+        if (line->command == NULL && strcmp(argv[at], "help") == 0) {
+            line->help = true;
+            taken = 1;
+        }
         at += taken;
         if (taken) continue;
         if (line->command)

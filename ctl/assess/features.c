@@ -25,6 +25,8 @@ static enum remark remark_with_shards(const struct command_spec *spec) {
     if (spec->route == ROUTE_REFUSED) return REMARK_PROXY_REFUSES;
     if (spec->route == ROUTE_SPLIT) return REMARK_SPLIT;
     if (spec->id == CMD_EXEC || spec->flags & COMMAND_SCRIPT_RUNNER) return REMARK_TRANSACTIONS;
+    if (spec->key_spec_count && !spec->key_single && spec->flags & (COMMAND_WRITE | COMMAND_READONLY))
+        return REMARK_TRANSACTIONS;
     return spec->route == ROUTE_ALL_SHARDS && spec->flags & (COMMAND_WRITE | COMMAND_READONLY)
                ? REMARK_SHARD_BY_SHARD
                : REMARKS;
@@ -56,9 +58,10 @@ static void assess_commands(struct shard *sh, struct assessment *a) {
             info_text_number(info_text_item(value, "calls")) >
                 info_text_number(info_text_item(value, "failed_calls")))
             assess_command(name, a);
-    assessment_add(a, REMARK_USAGE, "their arguments");
-    assessment_add(a, REMARK_USAGE, "calls before the last restart or reset");
-    if (!shard_is_primary(sh)) assessment_add(a, REMARK_USAGE, "calls at this replica's primary");
+    assessment_add(a, REMARK_USAGE, "the arguments of commands");
+    assessment_add(a, REMARK_USAGE, "calls before its last restart or reset");
+    if (!shard_is_primary(sh))
+        assessment_add(a, REMARK_HIDDEN, "commands in use at this replica's primary (assess that too)");
     if (shard_number(sh, "connected_slaves")) assessment_add(a, REMARK_USAGE, "calls at replicas");
 }
 
@@ -82,6 +85,22 @@ static void assess_modules(struct shard *sh, struct assessment *a) {
 
 /* --- options and users --- */
 
+/* Whether an application would notice that Torc has the default instead. */
+static bool must_be_copied(const char *name, const char *value) {
+    static const char *const names[] = {"maxmemory", "maxmemory-policy", "notify-keyspace-events",
+                                        "requirepass", NULL};
+    static const char *const defaults[] = {"", "0", "noeviction", NULL};
+    return matches_any(name, names) && !matches_any(value, defaults);
+}
+
+/* CONFIG GET * does not list these options. */
+static void assess_lua_api(struct shard *sh, struct assessment *a) {
+    static const char *const names[] = {"lua-enable-insecure-api", "lua-enable-deprecated-api", NULL};
+    for (const char *const *name = names; *name; name++)
+        if (ctl_reply_contains(ctl_command(&sh->link, "CONFIG", "GET", *name, NULL), "\nyes\r"))
+            assessment_add(a, REMARK_LUA_API, "%s", *name);
+}
+
 static void add_options(struct shard *sh, struct texts *lines, struct assessment *a) {
     /* Secrets, and what a check would look for on this machine. */
     static const char *const left_out[] = {"*[!a-z0-9._-]*", "*pass",     "*auth",   "dir",
@@ -92,9 +111,12 @@ static void add_options(struct shard *sh, struct texts *lines, struct assessment
     if (ctl_is_ok(&sh->link, ctl_command(&sh->link, "CONFIG", "GET", "*", NULL)))
         ctl_read_strings(&sh->link.reply, &pairs);
     if (pairs.count == 0) assessment_add(a, REMARK_HIDDEN, "options (CONFIG GET)");
-    a->is_hosted |= pairs.count == 0;
+    if (pairs.count == 0)
+        assessment_add(a, REMARK_NOT_COPIED, "any memory limit, eviction policy and password");
+    a->needs_scan |= pairs.count == 0;
     for (size_t i = 0; i + 1 < pairs.count; i += 2) {
         const char *name = pairs.items[i].bytes;
+        if (must_be_copied(name, pairs.items[i + 1].bytes)) assessment_add(a, REMARK_NOT_COPIED, "%s", name);
         if (pairs.items[i + 1].len == 0 || matches_any(name, left_out)) continue;
         if (strcmp(name, "notify-keyspace-events") == 0) assessment_add(a, REMARK_EVENTS, "%s", name);
         buf_clear(&line);
@@ -104,6 +126,17 @@ static void add_options(struct shard *sh, struct texts *lines, struct assessment
     }
     buf_deinit(&line);
     texts_clear(&pairs);
+}
+
+/* ACL LIST does not quote its words, as a configuration file must. */
+static void add_quoted(struct texts *lines, struct slice words) {
+    struct buf line = {0};
+    while (words.len) {
+        if (line.len) buf_append_char(&line, ' ');
+        conf_word_append(&line, slice_take_until(&words, ' '));
+    }
+    texts_add(lines, buf_slice(&line), 0);
+    buf_deinit(&line);
 }
 
 static void add_users(struct shard *sh, struct texts *lines, struct assessment *a) {
@@ -116,9 +149,12 @@ static void add_users(struct shard *sh, struct texts *lines, struct assessment *
         struct slice rest = slice_of(line);
         bool is_user = slice_take_prefix(&rest, "user ");
         if (strchr(line, '\n') || !(is_user || slice_take_prefix(&rest, "role "))) continue;
-        texts_add(lines, slice_of(line), 0);
+        add_quoted(lines, slice_of(line));
+        struct slice name = slice_take_until(&rest, ' ');
+        if (is_user && !(slice_is(name, "default") && strstr(line, " nopass ")))
+            assessment_add(a, REMARK_NOT_COPIED, "user %s", PRINTABLE(name));
         if (strchr(line, '~') && !strstr(line, "~* "))
-            assessment_add(a, REMARK_RESTRICTED_USERS, "%s", PRINTABLE(slice_take_until(&rest, ' ')));
+            assessment_add(a, REMARK_RESTRICTED_USERS, "%s", PRINTABLE(name));
     }
     texts_clear(&users);
 }
@@ -181,13 +217,28 @@ static void check_lines(struct texts *lines, struct assessment *a) {
     buf_deinit(&message);
 }
 
+/* An import refuses a primary with min-replicas-to-write. PSYNC without arguments starts nothing. */
+static bool can_be_followed(struct shard *sh) {
+    struct ctl_link *l = &sh->link;
+    if (!info_text_has(buf_slice(&sh->info), "master_repl_offset") ||
+        (shard_is_primary(sh) && info_text_has(buf_slice(&sh->info), "min_slaves_good_slaves")) ||
+        !ctl_is_ok(l, ctl_command(l, "REPLCONF", "capa", "eof", NULL)) ||
+        ctl_is_error(ctl_command(l, "PSYNC", NULL), ERROR_UNKNOWN))
+        return false;
+    return !ctl_reply_contains(ctl_command(l, "ACL", "DRYRUN", l->login.user ? l->login.user : "default",
+                                           ctl_link_name_of(l, SLICE("PSYNC")).ptr, "?", "-1", NULL),
+                               "no permissions");
+}
+
 void features_assess(struct shard *sh, struct assessment *a) {
     struct texts lines = {0};
-    a->is_hosted |= !info_text_has(buf_slice(&sh->info), "master_repl_offset");
+    if (sh->cluster_mode) assessment_add(a, REMARK_CLUSTER_CLIENTS, "cluster mode");
     assess_commands(sh, a);
     assess_modules(sh, a);
     add_options(sh, &lines, a);
     add_users(sh, &lines, a);
+    assess_lua_api(sh, a);
+    a->needs_scan = a->needs_scan || !can_be_followed(sh);
     check_lines(&lines, a);
     texts_clear(&lines);
 }

@@ -6,24 +6,30 @@
 #include "ctl/transfer/writer.h"
 #include "server/rdb/rdb_format.h"
 #include "server/value/rdb_dump.h"
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #define PAGES           16
 #define PAYLOAD_VERSION 9
+#define PART_LENGTH_MIN 256
+#define MEAN_BYTES_MAX  16384 /* larger elements take about the same memory in any server */
+#define ERROR_MAX       0.07  /* the standard error of a part's size, as a share of its memory */
+#define ROUNDING_MAX    1.25  /* of the source's allocator */
 
 static const struct kind {
     const char *type, *length_command, *read_command;
     uint8_t rdb_type;
-    unsigned words;    /* for each element */
-    const char *probe; /* reads one element; the key goes after its first word */
-} kinds[] = {{"string", "STRLEN", NULL, 0, 0, NULL},
-             {"stream", "XLEN", NULL, 0, 0, "XRANGE - + COUNT 1"},
-             {"list", "LLEN", "LRANGE", RDB_LIST, 1, "LINDEX 0"},
-             {"set", "SCARD", "SSCAN", RDB_SET, 1, "SRANDMEMBER"},
-             {"hash", "HLEN", "HSCAN", RDB_HASH, 2, "HRANDFIELD 1 WITHVALUES"},
-             {"zset", "ZCARD", "ZRANGE", RDB_ZSET_2, 2, "ZRANGE 0 0"},
+    unsigned words;           /* for each element */
+    const char *probe;        /* reads one element; the key goes after its first word */
+    unsigned saved_bytes_max; /* by Torc, for each element */
+} kinds[] = {{"string", "STRLEN", NULL, 0, 0, NULL, 0},
+             {"stream", "XLEN", NULL, 0, 0, "XRANGE - + COUNT 1", 0},
+             {"list", "LLEN", "LRANGE", RDB_LIST, 1, "LINDEX 0", 0},
+             {"set", "SCARD", "SSCAN", RDB_SET, 1, "SRANDMEMBER", 48},
+             {"hash", "HLEN", "HSCAN", RDB_HASH, 2, "HRANDFIELD 1 WITHVALUES", 48},
+             {"zset", "ZCARD", "ZRANGE", RDB_ZSET_2, 2, "ZRANGE 0 0", 96},
              {0}};
 
 static const struct kind *kind_of(const char *type) {
@@ -99,8 +105,26 @@ static uint64_t memory_of(const struct kind *k, const struct texts *words, uint6
     return bytes;
 }
 
+/* The standard error of the total size of `count` elements, in bytes. */
+static double error_of(const struct kind *k, const struct texts *words, uint64_t count) {
+    double sum = 0, squares = 0;
+    for (const struct text *w = words->items; w < words->items + count * k->words; w += k->words) {
+        double bytes = (double)(w->len + (k->rdb_type == RDB_HASH ? w[1].len : 0));
+        sum += bytes;
+        squares += bytes * bytes;
+    }
+    return sqrt(fmax(0, squares - sum * sum / (double)count));
+}
+
+/* A part misleads if a few large elements dominate it, or if it has missed them. */
+static bool is_typical(const struct kind *k, const struct texts *words, uint64_t count, double memory,
+                       double source_bytes) {
+    return error_of(k, words, count) <= ERROR_MAX * memory &&
+           source_bytes <= ROUNDING_MAX * memory + (double)(count * k->saved_bytes_max);
+}
+
 uint64_t large_value_measure(struct paced *p, struct slice key, const char *type, uint64_t bytes,
-                             const struct value_rules *rules) {
+                             bool is_guessed, const struct value_rules *rules) {
     const struct kind *k = kind_of(type);
     struct texts words = {0};
     if (k->type == NULL) return 0;
@@ -108,15 +132,18 @@ uint64_t large_value_measure(struct paced *p, struct slice key, const char *type
     if (!paced_await(p) || paced_reply(p, 0).type != ':' || paced_reply(p, 0).count <= 0) return 0;
     uint64_t length = (uint64_t)paced_reply(p, 0).count, wanted = length;
     if (strcmp(type, "string") == 0) return slab_good_size(length);
-    for (; bytes > LARGE_VALUE_BYTES; bytes /= 2)
+    if (k->read_command == NULL || bytes / length > MEAN_BYTES_MAX) return 0;
+    for (uint64_t part = bytes; part > LARGE_VALUE_BYTES && wanted / 2 >= PART_LENGTH_MIN; part /= 2)
         wanted /= 2;
-    if (k->read_command == NULL || wanted == 0) return 0;
     if (k->rdb_type == RDB_SET || k->rdb_type == RDB_HASH)
         read_by_cursor(p, k, key, wanted, &words);
     else
         read_by_rank(p, k, key, wanted, length, &words);
     uint64_t count = MIN(wanted, words.count / k->words),
-             memory = count ? memory_of(k, &words, count, rules) * length / count : 0;
+             memory = count ? memory_of(k, &words, count, rules) : 0;
+    bool is_usable = memory && (is_guessed || count == length ||
+                                is_typical(k, &words, count, (double)memory,
+                                           (double)bytes * (double)count / (double)length));
     texts_clear(&words);
-    return memory;
+    return is_usable ? memory * length / count : 0;
 }

@@ -11,8 +11,9 @@
 const char *large_value_length_command(const char *type);
 /* The size of a reply with one element of a collection, or 0. */
 uint64_t large_value_probe(struct paced *p, struct slice key, const char *type);
-/* The memory in Torc of a value that takes `bytes` at the source. Returns 0 if it cannot be measured. */
+/* The memory in Torc of a value that takes `bytes` at the source. Returns 0 if it cannot be measured,
+ * or if its elements are so uneven that `bytes` is the better figure. */
 uint64_t large_value_measure(struct paced *p, struct slice key, const char *type, uint64_t bytes,
-                             const struct value_rules *rules);
+                             bool is_guessed, const struct value_rules *rules);
 
 #endif

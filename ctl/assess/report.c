@@ -26,23 +26,32 @@ static const struct {
     [REMARK_REFUSED_OPTIONS] = {OBSTACLES, "options", "Settings that Torc refuses"},
     [REMARK_UNREADABLE_DATA] = {OBSTACLES, "data", "Data that Torc cannot read"},
     [REMARK_UNKNOWN_OPTIONS] = {NOTICES, "unknown_options", "Options that Torc does not know"},
+    [REMARK_NOT_COPIED] = {NOTICES, "not_copied",
+                           "An import copies no options or users, so set these in Torc yourself"},
+    [REMARK_CLUSTER_CLIENTS] = {NOTICES, "cluster_clients",
+                                "The proxy looks like one server, so turn this off in your clients"},
     [REMARK_SCRIPTS] = {NOTICES, "scripts", "Scripts run on LuaJIT, with a few differences"},
+    [REMARK_LUA_API] = {NOTICES, "lua_api",
+                        "Scripts cannot use getfenv, setfenv or newproxy, because Torc ignores"},
     [REMARK_RESTRICTED_USERS] =
         {NOTICES, "restricted_users",
          "Users whose key patterns limit compression, unless you set 'string-compression yes'"},
     [REMARK_TOUCHED] = {NOTICES, "touched",
                         "The keys that were read now count as recently used, because the source refuses"},
-    [REMARK_PROXY_REFUSES] = {WITH_SHARDS, "refused", "Refused by the proxy"},
+    [REMARK_PROXY_REFUSES] = {NOTICES, "refused", "Refused by the proxy, even with one shard"},
     [REMARK_SPLIT] = {WITH_SHARDS, "not_atomic",
                       "Not atomic for several keys, unless you set 'atomic-multikey yes'"},
     [REMARK_SHARD_BY_SHARD] = {WITH_SHARDS, "shard_by_shard", "Run on each shard at a different moment"},
     [REMARK_TRANSACTIONS] = {WITH_SHARDS, "transactions", "Slower if their keys are on different shards"},
     [REMARK_EVENTS] = {WITH_SHARDS, "events", "Events of different shards can arrive out of order"},
     [REMARK_HIDDEN] = {NOT_SEEN, "hidden", "Could not be checked"},
-    [REMARK_USAGE] = {NOT_SEEN, "usage", "The statistics of commands lack"},
+    [REMARK_USAGE] = {NOT_SEEN, "usage", "The source does not report"},
     [REMARK_KEYS_LEFT_OUT] = {NOT_SEEN, "keys", "Keys that were not examined, and may be larger"},
-    [REMARK_SOURCE_SIZE] = {NOT_SEEN, "large_values", "Large values that count at the source's size"},
+    [REMARK_SOURCE_SIZE] =
+        {NOT_SEEN, "large_values",
+         "Large values of these types are assumed to take as much memory as at the source"},
     [REMARK_INDEXES] = {NOT_SEEN, "indexes", "The memory does not include"},
+    [REMARK_UNSURE] = {NOT_SEEN, "unsure", "Assess a snapshot for a better memory figure, because"},
 };
 
 void assessment_deinit(struct assessment *a) {
@@ -92,7 +101,7 @@ static void print_sizes(struct assessment *a) {
         printf("\nMemory in Torc: unknown");
     if (a->uncompressed_bytes > a->memory_bytes)
         printf(", or %s without compression", progress_amount(PROGRESS_BYTES, a->uncompressed_bytes, amount));
-    printf("\n\n");
+    printf("%s\n\n", a->items[REMARK_UNSURE].count ? " (unsure, see below)" : "");
 }
 
 void assessment_print(struct assessment *a) {

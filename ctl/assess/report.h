@@ -11,7 +11,10 @@ enum remark {
     REMARK_REFUSED_OPTIONS,
     REMARK_UNREADABLE_DATA,
     REMARK_UNKNOWN_OPTIONS,
+    REMARK_NOT_COPIED,
+    REMARK_CLUSTER_CLIENTS,
     REMARK_SCRIPTS,
+    REMARK_LUA_API,
     REMARK_RESTRICTED_USERS,
     REMARK_TOUCHED,
     REMARK_PROXY_REFUSES,
@@ -24,6 +27,7 @@ enum remark {
     REMARK_KEYS_LEFT_OUT,
     REMARK_SOURCE_SIZE,
     REMARK_INDEXES,
+    REMARK_UNSURE,
     REMARKS
 };
 
@@ -32,7 +36,8 @@ struct assessment {
     struct buf source; /* such as "Redis 8.8.0" */
     uint64_t keys;
     uint64_t source_bytes, memory_bytes, uncompressed_bytes; /* 0: unknown */
-    bool is_hosted; /* it hides its options or its replication, so it probably refuses PSYNC */
+    int last_database;                                       /* the highest that has keys */
+    bool needs_scan; /* an import probably cannot connect as a replica */
     struct texts items[REMARKS];
     struct texts next; /* commands */
 };

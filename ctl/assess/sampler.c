@@ -1,6 +1,6 @@
 /* For each database of each shard:
  *
- *      SCAN ─► TYPE and MEMORY USAGE of each key ─► DUMP and PTTL of the chosen keys ─► estimate
+ *      SCAN ─► TYPE and MEMORY USAGE of each key ─► exact size, DUMP and PTTL of the chosen keys ─► estimate
  *
  * A key's chance of being chosen grows with its size, and it counts by the inverse of that chance. So a few
  * huge keys are all measured, and the bytes read do not grow with the data. */
@@ -25,6 +25,9 @@
 #define PROBED_LENGTH_MIN   32                    /* from here on, one element tests that guess */
 #define LARGE_ELEMENT_BYTES 1000                  /* replaces the guess; a smaller reply is largely framing */
 #define DATABASE_KEYS_MIN   1000.0                /* are examined even if that exceeds the limit */
+#define SIZED_ELEMENTS      "65536" /* a value with more exceeds LARGE_VALUE_BYTES in any case */
+#define UNSURE_SHARE        0.15
+#define UNEXPLAINED_BYTES   2e6 /* a source may count this much as data, besides its keys */
 
 struct listed_key {
     struct slice name;
@@ -49,6 +52,10 @@ struct sampler {
     double credit; /* the sum of the chances, less the keys chosen */
     double scale;  /* keys of the current database for each listed one */
     double refused_keys, measured_keys;
+    double dataset_bytes;    /* as the source's INFO tells, or 0 */
+    double explained_bytes;  /* the same, as the chosen keys tell */
+    double unmeasured_bytes; /* of values for which the source's size is taken */
+    bool has_guesses;
     bool is_unlisted; /* a database could not be listed */
 };
 
@@ -127,11 +134,38 @@ static void correct_guess(struct sampler *s, struct listed_key *k) {
     if (bytes >= LARGE_ELEMENT_BYTES) k->bytes = k->length * bytes;
 }
 
+static bool needs_exact_size(const struct listed_key *k) {
+    return k->weight > 0 && !k->is_guessed && strcmp(k->type.bytes, "string") != 0;
+}
+
+/* By default, MEMORY USAGE looks at five elements, and can miss a huge one. That figure still bounds the
+ * number of elements, and so the work of a batch. */
+static bool ask_exact_sizes(struct sampler *s, struct listed_key *keys, size_t count) {
+    for (size_t first = 0, end = 0; first < count;) {
+        for (uint64_t bytes = 0; end < count && bytes < WINDOW_BYTES; end++) {
+            if (!needs_exact_size(&keys[end])) continue;
+            paced_ask(&s->paced, WORDS(SLICE("MEMORY"), SLICE("USAGE"), keys[end].name, SLICE("SAMPLES"),
+                                       SLICE(SIZED_ELEMENTS)));
+            bytes += keys[end].bytes;
+        }
+        if (!paced_await(&s->paced)) return false;
+        for (size_t next = 0; first < end; first++) {
+            if (!needs_exact_size(&keys[first])) continue;
+            struct resp_token size = paced_reply(&s->paced, next++);
+            if (size.type == ':') keys[first].bytes = (uint64_t)size.count;
+        }
+    }
+    return true;
+}
+
 static void measure_large(struct sampler *s, const struct listed_key *k) {
-    uint64_t bytes = large_value_measure(&s->paced, k->name, k->type.bytes, k->bytes, &s->rules);
-    if (bytes == 0)
-        assessment_add(s->a, REMARK_SOURCE_SIZE, "type %s%s", PRINTABLE(text_slice(&k->type)),
+    uint64_t bytes =
+        large_value_measure(&s->paced, k->name, k->type.bytes, k->bytes, k->is_guessed, &s->rules);
+    if (bytes == 0) {
+        s->unmeasured_bytes += k->weight * (double)k->bytes;
+        assessment_add(s->a, REMARK_SOURCE_SIZE, "%s%s", PRINTABLE(text_slice(&k->type)),
                        k->is_guessed ? " (guessed from its length)" : "");
+    }
     estimate_add_bytes(s->estimate, k->weight * (double)(bytes ? bytes : k->bytes));
     s->measured_keys += k->weight;
 }
@@ -186,9 +220,12 @@ static void examine(struct sampler *s, const struct text *names, size_t count) {
         choose(s, &keys[i]);
         correct_guess(s, &keys[i]);
     }
-    ok = ok && dump_chosen(s, keys, count);
-    for (size_t i = 0; ok && i < count; i++)
+    ok = ok && ask_exact_sizes(s, keys, count) && dump_chosen(s, keys, count);
+    for (size_t i = 0; ok && i < count; i++) {
+        s->explained_bytes += keys[i].weight * (double)keys[i].bytes;
+        s->has_guesses |= keys[i].is_guessed;
         if (keys[i].weight > 0 && !is_dumped(&keys[i])) measure_large(s, &keys[i]);
+    }
     mem_free(keys);
 }
 
@@ -233,12 +270,14 @@ static void walk_database(struct sampler *s, uint64_t keys) {
 static bool walk_shard(struct sampler *s, struct shard *sh) {
     struct slice rest = buf_slice(&sh->info), counts;
     s->paced = (struct paced){.link = &sh->link};
+    s->dataset_bytes += (double)shard_number(sh, "used_memory_dataset");
     paced_ask(&s->paced, WORDS(SLICE("CLIENT"), SLICE("NO-TOUCH"), SLICE("ON")));
     if (paced_await(&s->paced) && paced_reply(&s->paced, 0).type == '-')
         assessment_add(s->a, REMARK_TOUCHED, "CLIENT NO-TOUCH");
     for (int db; info_text_next_database(&rest, &db, &counts);) {
         char digits[16];
         snprintf(digits, sizeof(digits), "%d", db);
+        if (db > s->a->last_database) s->a->last_database = db;
         if (db == 0 || ctl_is_ok(&sh->link, ctl_command(&sh->link, "SELECT", digits, NULL)))
             walk_database(s, (uint64_t)info_text_number(info_text_item(counts, "keys")));
         else
@@ -271,6 +310,17 @@ static void plan(struct sampler *s, uint64_t keys_max) {
     s->certain_bytes = bytes > 0 ? bytes * s->listed_share / CHOSEN_BY_SIZE : (double)WINDOW_BYTES;
 }
 
+/* Without MEMORY USAGE, only the prediction itself can be compared with the source's memory, and loosely. */
+static void note_doubts(const struct sampler *s) {
+    double predicted = (double)s->a->uncompressed_bytes, used = (double)s->a->source_bytes;
+    double least = s->has_guesses ? predicted / 1.5 : s->explained_bytes * (1 - UNSURE_SHARE);
+    double most = s->has_guesses ? predicted * 3 : s->explained_bytes * (1 + UNSURE_SHARE);
+    if (most + UNEXPLAINED_BYTES < s->dataset_bytes || (used > 0 && least > used))
+        assessment_add(s->a, REMARK_UNSURE, "the sample does not match the source's used_memory");
+    if (s->unmeasured_bytes > UNSURE_SHARE * predicted)
+        assessment_add(s->a, REMARK_UNSURE, "large values were not measured");
+}
+
 /* A minority of the keys says too little about the others. */
 static void finish(struct sampler *s) {
     double all = s->measured_keys + s->refused_keys;
@@ -279,6 +329,7 @@ static void finish(struct sampler *s) {
                        s->refused_keys);
     if (!s->is_unlisted && s->refused_keys <= s->measured_keys)
         estimate_finish(s->estimate, s->from->ctl->link.io, all > 0 ? all / s->measured_keys : 1, s->a);
+    if (s->a->memory_bytes) note_doubts(s);
 }
 
 bool sampler_assess(struct shards *from, uint64_t keys_max, struct assessment *a) {

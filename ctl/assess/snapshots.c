@@ -5,6 +5,8 @@
 #include "ctl/core/advice.h"
 #include "ctl/core/progress.h"
 #include "ctl/transfer/aof_input.h"
+#include <errno.h>
+#include <unistd.h>
 
 struct reading {
     struct io *io;
@@ -14,7 +16,9 @@ struct reading {
 };
 
 static bool on_key(void *reading, const struct rdb_key *key) {
-    estimate_add(((struct reading *)reading)->estimate, key->entry, 1);
+    struct reading *r = reading;
+    if (key->db_index > r->a->last_database) r->a->last_database = key->db_index;
+    estimate_add(r->estimate, key->entry, 1);
     return true;
 }
 
@@ -48,6 +52,9 @@ static void note_unsupported(const char *path, const char *reason, struct assess
 bool snapshots_assess(struct ctl *c, int count, char **paths, struct assessment *a) {
     uint64_t total = 0;
     for (int i = 0; i < count; i++) {
+        if (access(paths[i], R_OK) != 0)
+            return ctl_error(c, "cannot read %s: %s. Name a snapshot, or a server as host:port", paths[i],
+                             strerror(errno));
         uint64_t bytes = data_file_at(paths[i]).bytes;
         if (bytes == 0 || aof_input_is_at(paths[i]))
             return ctl_error(c, "%s is neither a snapshot nor the host:port of a server", paths[i]);

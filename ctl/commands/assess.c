@@ -8,8 +8,12 @@
 #include "ctl/commands/commands.h"
 #include "ctl/core/advice.h"
 #include "ctl/transfer/source_access.h"
+#include <stdio.h>
 
-#define KEYS_MAX_DEFAULT 5000000
+#define KEYS_MAX_DEFAULT  5000000
+#define DATABASES_DEFAULT 16
+#define TRIAL_FILE        "trial/deployment.yaml"
+#define TRIAL_CTL         "torc-ctl -f " TRIAL_FILE
 
 static void name_source(const struct shards *s, struct buf *out) {
     static const char *const products[][2] = {
@@ -34,15 +38,29 @@ static bool assess_servers(struct ctl *c, const struct shards_spec *spec, uint64
     return ok;
 }
 
+/* Redis may have the default port on this machine. */
+static void advise_start(const char *source, struct assessment *a) {
+    char line[128];
+    snprintf(line, sizeof(line), "torc-ctl up --detach --port %d --shards 1 --folder trial",
+             strstr(source, ":6380") ? 6381 : 6380);
+    texts_add(&a->next, slice_of(line), 0);
+    if (a->last_database < DATABASES_DEFAULT) return;
+    snprintf(line, sizeof(line), "echo 'options: {databases: %lld}' >> " TRIAL_FILE, a->last_database + 1LL);
+    texts_add(&a->next, SLICE(TRIAL_CTL " down"), 0);
+    texts_add(&a->next, slice_of(line), 0);
+    texts_add(&a->next, SLICE(TRIAL_CTL " up --detach"), 0);
+}
+
 /* Repeats the options of the source, but neither a password nor the secret names of commands. */
 static void advise_import(const struct ctl_option *options, int count, char **words, struct assessment *a) {
     struct buf command = {0};
-    buf_append_str(&command, "torc-ctl import");
+    buf_append_str(&command, TRIAL_CTL " import");
     for (int i = 0; i < count; i++) {
         buf_append_char(&command, ' ');
         advice_append_word(&command, words[i]);
     }
-    if (a->is_hosted) buf_append_str(&command, " --scan");
+    if (source_is_address(words[0])) buf_append_str(&command, " --no-follow");
+    if (a->needs_scan) buf_append_str(&command, " --scan");
     for (const struct ctl_option *o = options; o->name; o++) {
         if (o->flag && *o->flag) buf_printf(&command, " %s", o->name);
         if (o->flag || *o->value == NULL) continue;
@@ -51,11 +69,7 @@ static void advise_import(const struct ctl_option *options, int count, char **wo
                                      : strcmp(o->name, "--source-rename") == 0 ? "NAMES"
                                                                                : *o->value);
     }
-    /* Redis may have the default port on this machine. */
-    texts_add(&a->next,
-              slice_of(strstr(words[0], ":6380") ? "torc-ctl up --detach --port 6381"
-                                                 : "torc-ctl up --detach --port 6380"),
-              0);
+    advise_start(words[0], a);
     texts_add(&a->next, buf_slice(&command), 0);
     buf_deinit(&command);
 }

@@ -2,6 +2,7 @@
  */
 #include "ctl/core/ctl.h"
 #include "common/base/json.h"
+#include "common/base/spelling.h"
 #include "common/conf/conf_password.h"
 #include "common/conf/conf_posix.h"
 #include "common/metrics/info_text.h"
@@ -236,6 +237,17 @@ bool ctl_read_password(const char *path, struct buf *storage, struct resp_creden
     return true;
 }
 
+static void suggest_option(const struct ctl_option *options, const char *word) {
+    static const char *const common[] = {"--json", "--yes", "--dry-run", "--help", "--server", NULL};
+    struct spelling nearest = {.typed = slice_of(word)};
+    for (; options->name; options++)
+        spelling_consider(&nearest, options->name);
+    for (const char *const *name = common; *name; name++)
+        spelling_consider(&nearest, *name);
+    if (nearest.suggestion && strcmp(nearest.suggestion, word) != 0)
+        fprintf(stderr, "Did you mean '%s'?\n", nearest.suggestion);
+}
+
 bool ctl_take_options(const struct ctl_option *options, int *count, char **words) {
     int kept = 0;
     uint64_t given = 0; /* a bit for each option with a value */
@@ -250,6 +262,7 @@ bool ctl_take_options(const struct ctl_option *options, int *count, char **words
         int taken = ctl_take_option(options, *count - i, words + i);
         if (taken == 0 && strncmp(words[i], "--", 2) == 0) {
             ctl_fail(words[i], option ? "it needs a value" : "the command has no such option");
+            suggest_option(options, words[i]);
             return false;
         }
         if (taken == 0) words[kept++] = words[i++];

@@ -264,12 +264,22 @@ static bool is_in_cluster(struct ctl_link *link) {
     return false;
 }
 
+/* Adds advice for the usual mistakes in the first contact with a source. */
+static bool contact_error(struct shards *s, const struct ctl_link *l, const char *address) {
+    if (!s->spec.source_access || l->login_rejected) return link_error(s, l, address);
+    if (ctl_failed_with(l, ERROR_NOPERM))
+        return ctl_error(s->ctl, "%s: %s. Grant the user +ping and +info", address, l->why);
+    if (!l->use_tls && (strstr(l->why, "reset") || strstr(l->why, "closed")))
+        return ctl_error(s->ctl, "%s: %s. If the source uses TLS, give --source-tls", address, l->why);
+    return link_error(s, l, address);
+}
+
 static bool ask_server(struct shards *s, struct layout *l, struct ctl_link *link) {
     const char *address = s->spec.server;
-    if (!ctl_link_reach(link, address, CTL_GIVE_UP_MS)) return link_error(s, link, address);
+    if (!ctl_link_reach(link, address, CTL_GIVE_UP_MS)) return contact_error(s, link, address);
     if (!s->spec.source_access && shard_is_managed(link))
         return ctl_error(s->ctl, "sentinels manage %s; name them with -s instead of --server", address);
-    if (!ctl_is_ok(link, ctl_command(link, "INFO", NULL))) return link_error(s, link, address);
+    if (!ctl_is_ok(link, ctl_command(link, "INFO", NULL))) return contact_error(s, link, address);
     /* A hosted service may be a proxy too, but this one could lead to the target, and hides restarts. */
     if (info_text_is(buf_slice(&link->reply), "torc_role", "proxy"))
         return ctl_error(s->ctl, "%s is a torc-proxy; name one of the servers behind it", address);

@@ -54,7 +54,7 @@ static bool have_equal_libraries(const struct summary *a, const struct summary *
 }
 
 void summary_say_equal(const struct ctl *c, uint64_t keys) {
-    ctl_say(c, "Source and target are equal: %llu keys.\n", (unsigned long long)keys);
+    ctl_say(c, "Source and target are equal: %llu key%s.\n", (unsigned long long)keys, keys == 1 ? "" : "s");
     if (!c->json) return;
     struct json j = {0};
     json_open(&j, NULL, '{');

@@ -48,10 +48,15 @@ def state_of(server):
             [info[field] for field in ("rdb_changes_since_last_save", "total_forks", "sync_full")])
 
 
-def memory_after_import(sandbox, report, compressed):
-    target = sandbox.server()
-    status, output = run_tool(sandbox, *shlex.split(report["next"][-1]), "--server", target.address, "--yes", "--no-compare")
+def import_as_advised(sandbox, report):
+    target, words = sandbox.server(), shlex.split(report["next"][-1])
+    status, output = run_tool(sandbox, "torc-ctl", *words[words.index("import"):], "--server", target.address, "--yes", "--no-compare")
     assert status == 0, output
+    return target
+
+
+def memory_after_import(sandbox, report, compressed):
+    target = import_as_advised(sandbox, report)
     target.run("DEBUG", "COMPRESSION-PERIOD", 50)
     wait_until(lambda: target.info("memory")["compression_strings"] >= compressed, "the values are compressed")
     target.run("DEBUG", "COMPRESSION-PERIOD", 10 ** 8)
@@ -84,10 +89,57 @@ def test_memory_and_obstacles(sandbox, peer, name):
     full = assess(sandbox, source.address)
     assert state_of(source) == before
     assert [report["memory_bytes"] for report in (of_file, hosted, full)] == pytest.approx([used] * 3, rel=0.15)
+    assert "unsure" not in remarks(full, "not_seen") | remarks(hosted, "not_seen")
     found = remarks(full, "obstacles")
     assert "WIDGET.NEW" in found["commands"] and found["modules"] == "widgets" and "widget-v1" in found["data"]
     assert "maker" in found["options"]
     assert remarks(full, "with_shards")["not_atomic"] == "MSET" and remarks(full, "notices")["restricted_users"] == "maker"
+
+
+@pytest.mark.parametrize("fields, period, size", [(4000, 50, 120000), (4000, 4000, 8000000), (100, 100, 8000000)])
+def test_a_hash_with_a_few_large_fields(sandbox, peer, fields, period, size):
+    source = sandbox.server(program=peer.server)
+    source.client().hset("h", mapping={i: "x" * (40 if i % period else size) for i in range(fields)})
+    report = assess(sandbox, source.address)
+    assert "cmdstat_dump" not in source.info("commandstats") and "unsure" in remarks(report, "not_seen")
+    source.run("SAVE")
+    assert report["memory_bytes"] == pytest.approx(assess(sandbox, source.folder / "dump.rdb")["memory_bytes"], rel=0.15)
+
+
+@pytest.mark.parametrize("commands, section, kind, expected", [
+    ("CONFIG SET maxmemory-policy allkeys-lru", "notices", "not_copied", "maxmemory-policy"),
+    ("ACL SETUSER app ~it's ~a\"b (~c +get)", "notices", "not_copied", "user app"),
+    ("CONFIG SET lua-enable-insecure-api yes", "notices", "lua_api", "lua-enable-insecure-api"),
+    ("MIGRATE 127.0.0.1 {port} nokey 0 100", "notices", "refused", "MIGRATE"),
+    ("LMOVE a b LEFT LEFT", "with_shards", "transactions", "LMOVE"),
+    ("BRPOP a b 0.01", "with_shards", "transactions", "BRPOP"),
+    ("SET a 1; SETRANGE b 9000000 x; ACL SETUSER default resetkeys ~a", "not_seen", "unsure", "used_memory")])
+def test_remarks(sandbox, valkey, commands, section, kind, expected):
+    source = sandbox.server("--enable-protected-configs", "yes", program=valkey.server)
+    for command in commands.format(port=source.port).split(";"):
+        source.run(*command.split())
+    report = assess(sandbox, source.address)
+    assert expected in remarks(report, section)[kind] and report["obstacles"] == []
+
+
+@pytest.mark.parametrize("options, command", [
+    ([], "CONFIG SET min-replicas-to-write 1"), ([], "ACL SETUSER default -psync"), (["--rename-command", "PSYNC", "other"], "PING")])
+def test_the_advised_import_works_without_replication(sandbox, redis8, options, command):
+    source = sandbox.server(*options, program=redis8.server)
+    source.run("SET", "key", 1)
+    source.run(*command.split())
+    assert import_as_advised(sandbox, assess(sandbox, source.address)).run("DBSIZE") == 1
+
+
+def test_mistakes_get_advice(sandbox, redis8):
+    source = sandbox.server(program=redis8.server)
+    source.run("ACL", "SETUSER", "app", "on", ">p", "+@all", "-@dangerous")
+    for expected, words in [("Did you mean '--source-password'?", ["assess", source.address, "--source-pasword", "p"]),
+                            ("Did you mean '--json'?", ["assess", source.address, "--jsno"]),
+                            ("+info", ["assess", source.address, "--source-user", "app", "--source-password", "p"]),
+                            ("No such file", ["assess", sandbox.folder / "nope.rdb"]),
+                            ("--max-keys", ["help", "assess"])]:
+        assert expected in run_tool(sandbox, "torc-ctl", *words).output
 
 
 def test_a_snapshot_with_a_foreign_type_leads_to_a_copy_without_it(sandbox, redis8, monkeypatch):
@@ -107,6 +159,7 @@ def test_a_cluster_and_a_part_of_its_keys(sandbox, peer):
         cluster.run("MSET", *[word for i in range(1000) for word in ("{%s}%04d" % (tag, i), "v" * 60)])
     whole, part = (assess(sandbox, cluster.servers[0].address, *words) for words in ([], ["--max-keys", 2000]))
     assert whole["keys"] == 8000 and whole["obstacles"] == [] and list(remarks(whole, "not_seen")) == ["usage"]
+    assert remarks(whole, "notices") == remarks(part, "notices") == {"cluster_clients": "cluster mode"}
     assert part["memory_bytes"] == pytest.approx(whole["memory_bytes"], rel=0.01) and "--max-keys" in remarks(part, "not_seen")["keys"]
 
 
@@ -116,6 +169,7 @@ def test_tls_and_hidden_keys(sandbox, valkey):
     source.run("SET", "key", SECRET)
     words = [source.address, *(word.replace("--", "--source-", 1) if word.startswith("--") else word for word in tls.cli_options())]
     assert "--source-password" in run_tool(sandbox, "torc-ctl", "assess", *words).output
+    assert "--source-tls" in run_tool(sandbox, "torc-ctl", "assess", source.address).output
     for command in "dump", "scan":
         source.run("ACL", "SETUSER", "default", "-" + command)
         report = assess(sandbox, *words, "--source-password", SECRET)

@@ -116,6 +116,7 @@ def test_assess_finds_the_keys_and_judges_the_options(sandbox, name):
     ({"TYPE": b"+bloomfltr\r\n"}, "none found"),
     ({"TYPE": b"+ReJSON-RL\r\n"}, "none found"),
     ({"INFO": bulk("cmdstat__FT.SEARCH:calls=1\r\n")}, "none found"),
+    ({"INFO": bulk("role:slave\r\ncmdstat_get:calls=1\r\n")}, "this replica's primary (assess that too)"),
     ({"INFO": bulk("role:slave\r\nmaster_link_status:down\r\n")}, "link to its primary is down")])
 def test_assess_judges_modules_and_replicas(sandbox, replies, expected):
     source = sandbox.server()

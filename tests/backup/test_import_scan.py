@@ -54,7 +54,7 @@ def test_a_user_with_few_rights(sandbox, redis8):
     assert status == 1 and "refuses DUMP" in output and "Nothing was changed" in output
     source.run("ACL", "SETUSER", "reader", "+dump")
     status, output = run_tool(sandbox, *words)
-    assert status == 0 and "function libraries are left out" in output and "TTLs can be off" in output and "are equal: 1 keys" in output
+    assert status == 0 and "function libraries are left out" in output and "TTLs can be off" in output and "are equal: 1 key." in output
     assert abs(target.run("PEXPIRETIME", "timed") - FAR_MS) <= 2000
 
 
