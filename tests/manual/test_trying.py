@@ -7,6 +7,7 @@ import pytest
 import redis
 
 from lib import Operator, page_blocks, page_text
+from lib.manual import Block
 
 PAGE = "../getting-started/try-your-application.md"
 SESSIONS = 50000
@@ -36,7 +37,7 @@ def without_figures(text):
 @pytest.mark.usefixtures("network")
 def test_assess_and_run_on_a_copy(sandbox, redis8):
     source, operator = session_store(sandbox, redis8.server), Operator(sandbox)
-    operator.variables.update(SOURCE=source.address, FILE=str(source.folder / "dump.rdb"))
+    operator.variables.update(SOURCE=source.address)
     of_server, of_files, start, inspect, stop = page_blocks(PAGE)
 
     printed = re.search(r"(?s)```text\n(.*?)```", page_text(PAGE))[1]
@@ -54,3 +55,15 @@ def test_assess_and_run_on_a_copy(sandbox, redis8):
         assert "used_memory_human" in operator.run(inspect)
     finally:
         operator.run(stop)
+
+
+@pytest.mark.usefixtures("network")
+def test_the_next_commands_allow_for_many_databases(sandbox, redis8):
+    source, operator = sandbox.server("--databases", "32", "--repl-diskless-sync-delay", "0", program=redis8.server), Operator(sandbox)
+    source.client(db=20).set("key", "value")
+    commands = operator.run(Block(None, "torc-ctl assess %s\n" % source.address)).split("Next:\n")[1]
+    try:
+        operator.run(Block(None, commands), answer="y\ny\n")
+        assert redis.Redis(port=6380, db=20).get("key") == b"value"
+    finally:
+        operator.run(page_blocks(PAGE)[-1])
