@@ -27,7 +27,7 @@
 #define MAP_FILE      "the slot map is kept where cluster-map says"
 #define MAP_NAMES     "clients are told the addresses of the slot map"
 #define FAILOVER      "a replica is promoted by the sentinels or by a command, never by itself"
-#define SCRIPTS       "scripts never have getfenv, setfenv or newproxy"
+#define SCRIPTS       "it matters only to scripts that use getfenv, setfenv or newproxy, which fail"
 #define ONE_THREAD    "one thread serves all clients, and this option would affect only speed"
 #define CPU_LISTS     "the operating system places the threads; use taskset to restrict them"
 #define NO_MEMCHECK   "crash reports need no memory test; use the machine's own tools for that"
