@@ -225,9 +225,9 @@ static bool can_be_followed(struct shard *sh) {
         !ctl_is_ok(l, ctl_command(l, "REPLCONF", "capa", "eof", NULL)) ||
         ctl_is_error(ctl_command(l, "PSYNC", NULL), ERROR_UNKNOWN))
         return false;
-    return !ctl_reply_contains(ctl_command(l, "ACL", "DRYRUN", l->login.user ? l->login.user : "default",
-                                           ctl_link_name_of(l, SLICE("PSYNC")).ptr, "?", "-1", NULL),
-                               "no permissions");
+    const struct buf *verdict = ctl_command(l, "ACL", "DRYRUN", l->login.user ? l->login.user : "default",
+                                            ctl_link_name_of(l, SLICE("PSYNC")).ptr, "?", "-1", NULL);
+    return verdict && resp_first_token(buf_slice(verdict)).type != '$'; /* a denial is a bulk string */
 }
 
 void features_assess(struct shard *sh, struct assessment *a) {

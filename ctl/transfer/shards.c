@@ -269,8 +269,9 @@ static bool contact_error(struct shards *s, const struct ctl_link *l, const char
     if (!s->spec.source_access || l->login_rejected) return link_error(s, l, address);
     if (ctl_failed_with(l, ERROR_NOPERM))
         return ctl_error(s->ctl, "%s: %s. Grant the user +ping and +info", address, l->why);
-    if (!l->use_tls && (strstr(l->why, "reset") || strstr(l->why, "closed")))
-        return ctl_error(s->ctl, "%s: %s. If the source uses TLS, give --source-tls", address, l->why);
+    if (!l->use_tls && !l->up)
+        return ctl_error(s->ctl, "%s: %s. Check the address, and give --source-tls if the source uses TLS",
+                         address, l->why);
     return link_error(s, l, address);
 }
 
