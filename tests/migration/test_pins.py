@@ -266,6 +266,7 @@ def test_pins_survive_restarts_full_syncs_and_failovers(sandbox, persistence):
     primary, replica = deployment.primary(group), deployment.replicas(group)[0]
     wait_until(lambda: keys_in_slot(replica, 0, slot_of("bull:")) == len(NAMES), "the replica has the keys")
     if persistence != "aof":
+        wait_until(lambda: not replica.info("persistence")["rdb_bgsave_in_progress"], "the replica has saved its full sync")
         replica.run("SAVE" if persistence == "rdb" else "BGREWRITEAOF")
         wait_for_rewrites(deployment)
     replica.stop()
