@@ -738,10 +738,18 @@ static bool keeps_order(struct way *way) {
            may_be_held(way) && joins_held(way);
 }
 
+/* Only a run of simple commands in one database is taken for bulk work, whose signals may change places. */
+static bool ends_alternation(const struct way *way) {
+    const struct footprint *f = &way->footprint;
+    if (way->spec->route == ROUTE_LOCAL) return f->effects & EFFECT(SELECT);
+    return f->slot < 0 || f->overlaps & way->client->order.flight.effects & EFFECT(PROGRAM);
+}
+
 /* A request shows only one slot. A command that is split notes its own. */
 static void note_footprint(const struct way *way) {
     struct client *c = way->client;
     const struct footprint *f = &way->footprint;
+    if (unlikely(c->held != NULL) && ends_alternation(way)) held_end_alternation(c);
     if (f->effects) flight_add(&c->order.flight, c->servers->map, f->effects, f->slot);
     if (unlikely(f->effects & EFFECT(SELECT))) held_add_select(c);
     if (likely(f->slot >= 0 && !way->places.spans && f->via == VIA_SHARED) || c->servers->router.is_pool ||

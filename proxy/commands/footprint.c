@@ -129,10 +129,11 @@ static bool uses_one_key(const struct command_spec *spec, int argc) {
     return spec->route == ROUTE_ONE_SLOT && command_key_single(spec) > 0 && !(spec->acl & ACL_PUBSUB);
 }
 
-/* With one shard, a pipeline keeps its exact order. The other features look at client.db again later. */
+/* With one shard or strict-order, a pipeline keeps its exact order. The other features look at client.db
+ * again later. */
 static bool may_mix_databases(const struct client *c) {
-    return reaches_other_shards(c) && !c->tracker && !c->fresh && !c->clients->regional_is_on &&
-           !c->transaction;
+    return reaches_other_shards(c) && !c->thread->conf->strict_order && !c->tracker && !c->fresh &&
+           !c->clients->regional_is_on && !c->transaction;
 }
 
 static void add_database(struct footprint *f, const struct client *c, unsigned id, const struct slice *argv) {

@@ -14,6 +14,8 @@ pytestmark = pytest.mark.fixed_slots
 DATA, LIST, MARK = "{a}data", "{b}list", "{c}mark"  # the last two are on one shard
 PUSH = "return redis.call('RPUSH', KEYS[1], 1)"
 WRITE = ("SET", DATA, 1)
+# The kinds of signal alternate, and only the last one, a deletion, needs the shard of DATA.
+ALTERNATION = [("MSET", "{b}x", 1, "{c}x", 1), *6 * [("DEL", "{c}x"), ("RPUSH", "{c}items", 1)], ("DEL", DATA)]
 # The last request of each would change LIST.
 PIPELINES = {
     "deletion": [WRITE, ("DEL", LIST)],
@@ -131,6 +133,33 @@ def test_a_signal_follows_its_data_in_another_database_of_its_shard(sandbox):
     assert proxy.info("stats")["proxy_forwarded"] - before == 2
     slow.run("CLIENT", "UNPAUSE")
     assert [c.read() for _ in commands][-2] == 1
+
+
+def test_a_long_alternation_ends_at_other_requests(sandbox):
+    proxy, slow, fast = start(sandbox, 1)
+    c, push = proxy.connect(), ("RPUSH", LIST, 1)
+    for commands in ([*ALTERNATION, ("MULTI",), push, ("EXEC",)], [*ALTERNATION, ("MGET", "{b}x", "{f}x"), push],
+                     [("SELECT", 1), *6 * [("SELECT", 0), ("DEL", "{c}x"), ("SELECT", 1), push], ("DEL", DATA), ("SELECT", 0), push]):
+        slow.run("CLIENT", "PAUSE", 60000, "WRITE")
+        send(c, commands)
+        wait_until(lambda: slow.info("clients")["blocked_clients"], "the deletion has arrived")
+        assert not proxy.run("EXISTS", LIST), commands
+        slow.run("CLIENT", "UNPAUSE")
+        for _ in commands:
+            c.read()
+        assert fast.run("DEL", LIST)
+
+
+@pytest.mark.parametrize("shards, strict", [(1, "no"), (2, "yes")])
+def test_exact_order_holds_across_databases(sandbox, shards, strict):
+    deployment = start_shards(sandbox, shards, (), ("--strict-order", strict))
+    c = deployment.proxy.connect()
+    c.run(*WRITE)
+    monitor = next(server for server in deployment.servers if server.run("DBSIZE")).connect()
+    monitor.run("MONITOR")
+    replies(c, [words for n in range(40) for words in (("SELECT", n % 3), ("SET", DATA, n))])
+    writes = (line for line in iter(monitor.read, None) if DATA.encode() in line)
+    assert [int(next(writes).split(b'"')[-2]) for _ in range(40)] == list(range(40))
 
 
 def test_a_short_pipeline_keeps_its_order_across_databases(sandbox):

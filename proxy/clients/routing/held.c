@@ -26,6 +26,7 @@ struct held_request {
 
 struct alternation {
     uint64_t signal; /* the latest kind */
+    uint64_t kinds;  /* all so far */
     unsigned changes;
 };
 
@@ -81,14 +82,21 @@ static void note_replacement(struct held *held, const struct request *r, struct 
     last->footprint.overlaps &= ~EFFECTS_WRITES;
 }
 
-/* In a long alternation, the kinds of signal leave in the order of enum effect. */
+/* In a long alternation, the kinds of signal leave in the order of enum effect. The first of each kind
+ * still waits for all writes, and so keeps the others behind what came before the alternation. */
 static void limit_alternation(struct held *held, struct footprint *f) {
     uint64_t signal = f->effects & EFFECTS_SIGNALS;
     if (signal == 0) return;
     held->before_last = held->alternation;
     held->alternation.changes += held->alternation.signal && signal != held->alternation.signal;
     held->alternation.signal = signal;
-    if (held->alternation.changes > ALTERNATIONS_MAX) f->overlaps &= ~EFFECTS_SIGNALS | (signal - 1);
+    if (held->alternation.changes > ALTERNATIONS_MAX && held->alternation.kinds & signal)
+        f->overlaps &= ~EFFECTS_SIGNALS | (signal - 1);
+    held->alternation.kinds |= signal;
+}
+
+void held_end_alternation(struct client *c) {
+    c->held->alternation = c->held->before_last = (struct alternation){0};
 }
 
 /* --- holding --- */

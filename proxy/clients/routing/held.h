@@ -29,6 +29,8 @@ typedef void held_resume(void *owner, const char *error);
 void held_add_owned(struct request *whole, const struct footprint *f, held_resume *resume, void *owner);
 /* Before a change of database. It counts as a signal, so that a short pipeline keeps its order. */
 void held_add_select(struct client *c);
+/* Later signals wait for those of other kinds so far, however often the kinds have alternated. */
+void held_end_alternation(struct client *c);
 
 /* For client_hooks: sends the requests whose turn has come, and drops all. */
 void held_release(struct client *c);
