@@ -21,6 +21,7 @@ from .targets import Target
 
 Action = Callable[[], Any]
 Item = tuple | list[tuple]  # a command, or the commands of a transaction
+SECOND_PREFIX, SECOND_DATABASE = "second:", 2  # a request whose first key has this prefix runs in this database
 RECEIVE_BYTES = 256 << 10  # fixed, or the kernel would take many megabytes of replies for a client that does not read
 
 
@@ -45,7 +46,8 @@ def together(*actions: Action) -> None:
 
 
 class Client:
-    """Only clients of database 0 are in the history. The others are bystanders, which FLUSHDB must not affect."""
+    """Only clients of database 0 are in the history. The others are bystanders, which FLUSHDB must not affect.
+    A client pipelines SELECT where a request needs another database, as StackExchange.Redis does."""
 
     def __init__(self, run: "Run", role: str, node: Node, database: int) -> None:
         self.run, self.role, self.node, self.database = run, role, node, database
@@ -55,6 +57,7 @@ class Client:
 
     def connect(self) -> None:
         self.name = f"{self.role}-{next(self.run.numbers)}"
+        self.selected = self.database
         with self.waiting("a connection"):
             self.connection = Connection(*self.run.target.address_of(self.node), buffer_bytes=64 << 10)
             self.connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BYTES)
@@ -93,6 +96,9 @@ class Client:
                     self.watched += as_command(item[1:])
         return requests
 
+    def database_of(self, request: Request) -> int:
+        return SECOND_DATABASE if b"".join(request.commands[0][1:2]).startswith(SECOND_PREFIX.encode()) else self.database
+
     def send(self, requests: list[Request]) -> None:
         """Sends all before it reads anything, as redis-py does."""
         data = bytearray()
@@ -100,6 +106,9 @@ class Client:
             request.began, request.entry = time.monotonic_ns(), self.node.host
             if self.database == 0:
                 self.run.history.append(request)
+            if (database := self.database_of(request)) != self.selected:
+                request.follows_select, self.selected = True, database
+                data += encode(("SELECT", database))
             for command in [(b"MULTI",), *request.commands, (b"EXEC",)] if request.is_transaction else request.commands:
                 data += encode(command)
             if len(data) > 64 << 10 or request is requests[-1]:
@@ -112,7 +121,7 @@ class Client:
         with self.waiting(self.name) as wait:
             for request in requests:
                 wait.what = request
-                for _ in range(len(request.commands) + 2 * request.is_transaction):
+                for _ in range(request.follows_select + len(request.commands) + 2 * request.is_transaction):
                     reply = self.connection.read()
                 if self.run.has_ended:  # the reply may be cut short
                     raise Ended

@@ -28,6 +28,7 @@ class Request:
     ended: float = math.inf  # without an end it can come last, so it need not have run
     replies: Any = UNKNOWN   # one for each command, or None if WATCH aborted the transaction
     is_transaction: bool = False
+    follows_select: bool = False
     watched: Command = ()
     entry: str = ""  # the host to which it was sent
     closed: float = math.inf  # if it was abandoned: when the entry had seen the disconnect

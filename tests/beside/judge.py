@@ -13,7 +13,7 @@ import pytest
 from lib import Sandbox
 from lib.nodes import Node
 
-from .clients import Ended, Run, together
+from .clients import SECOND_PREFIX, Ended, Run, together
 from .conditions import CONDITIONS, FULL_CACHE, add_bystander, add_filler
 from .history import Request, Undecided, unexplained
 from .known import KNOWN, Allowed
@@ -85,9 +85,9 @@ def read_everything(run: Run, node: Node) -> Request:
     types = {key: SPECS[command[0]].creates for request in run.history for command in request.commands
              if command[0] in SPECS and SPECS[command[0]].creates for key in keys_of(command)}
     client, length = run.client("all data of " + node.name, node), len(run.history)
-    present = client("KEYS", "*")
+    present = client("KEYS", "*") + client("KEYS", SECOND_PREFIX + "*")
     client.pipeline(*(read for key in present if key in types for read in WHOLE_READS[types[key]](key)))
-    listing, *reads = run.history[length:]
+    listing, _, *reads = run.history[length:]
     del run.history[length:]
     missing = sorted(types.keys() - set(present))
     return Request(client.name, [read.commands[0] for read in reads] + [(b"EXISTS", key) for key in missing], listing.began,

@@ -13,7 +13,7 @@ from beside.works import WORKS
 from lib import ROUNDS, Network, Sandbox
 
 # These pairs are cheap, and the most likely to show a wrong order.
-ALWAYS = list(itertools.product(["locks", "messages", "tracking", "drawn"], ["timeout", "stall"]))
+ALWAYS = list(itertools.product(["locks", "databases", "messages", "tracking", "drawn"], ["timeout", "stall"]))
 CRASHES = [name for name, condition in CONDITIONS.items() if condition.crashes]
 
 

@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable
 from functools import partial
 
-from .clients import Action, Client, Item, Run, together
+from .clients import SECOND_PREFIX, Action, Client, Item, Run, together
 from .history import UNKNOWN
 from .known import Allowed
 from .model import ADD_CROWD, UNLOCK, leaders
@@ -141,6 +141,26 @@ def locks(run: Run) -> None:
     clients = [run.client("editor") for _ in range(4)]
     for _ in range(6):
         together(*(partial(compete, client, run.value(), run.value(run.data_bytes // 32)) for client in clients))
+
+
+def databases(run: Run) -> None:
+    """A shop keeps its stock in a second database, and announces each change in the first, with a SELECT before each command.
+    Auditors read an announcement, and then its stock."""
+    shop, auditors = run.client("shop"), [run.client("auditor") for _ in range(2)]
+    stocks = {f"notices:{i}": f"{SECOND_PREFIX}stock:{i}" for i in range(8)}
+
+    def audit(auditor: Client, lists: list[str]) -> None:
+        for notices in lists:
+            auditor("LLEN", notices)
+            auditor("GET", stocks[notices])
+
+    write, push = ("SET", run.value(run.data_bytes // 64)), ("RPUSH", run.value())
+    steps: list[tuple[tuple, tuple]] = [(write, push), (("DEL",), push), (("INCR",), ("LPOP",)), (("INCR",), ("DEL",))]
+    for change, announcement in 2 * steps:
+        commands = [(verb, key, *rest) for notices, stock in stocks.items() for key, (verb, *rest) in ((stock, change), (notices, announcement))]
+        audits = [partial(audit, auditor, run.rng.sample(list(stocks), 4)) for auditor in auditors]
+        shop.batch(*commands, meanwhile=partial(together, *audits))
+        run.wait_for_abandoned()
 
 
 def messages(run: Run) -> None:
@@ -279,4 +299,4 @@ def drawn(run: Run) -> None:
 
 
 WORKS: dict[str, Callable[[Run], None]] = {
-    work.__name__: work for work in (sessions, cache, leaderboards, queues, locks, messages, tracking, drawn)}
+    work.__name__: work for work in (sessions, cache, leaderboards, queues, locks, databases, messages, tracking, drawn)}
