@@ -110,8 +110,9 @@ struct client_order {
     /* commands/footprint.c */
     uint64_t queued_effects, queued_overlaps; /* of the commands in the open MULTI */
     uint64_t series_key;                      /* the hash of the series that got the latest sample */
-    bool names_digests;                       /* it has called a script by its digest */
-    char unknown_digest[SHA1_HEX_CHARS];      /* of a script in flight; begins with 0: none */
+    int message_db;                      /* the database whose connections carry the messages in flight */
+    bool names_digests;                  /* it has called a script by its digest */
+    char unknown_digest[SHA1_HEX_CHARS]; /* of a script in flight; begins with 0: none */
 };
 
 void flight_add(struct flight *flight, const struct topology *map, uint64_t effects, int32_t slot);

@@ -8,6 +8,7 @@
  *      a possible use of a series    a command that reaches it through a compaction rule
  *      SELECT                        a command with several keys or databases, or without a key
  *      such a command                SELECT
+ *      PUBLISH                       messages that were sent from another database
  *
  * A script need not wait for earlier reads, because it goes across shards only after their replies. */
 #include "proxy/commands/footprint.h"
@@ -136,10 +137,15 @@ static bool may_mix_databases(const struct client *c) {
            !c->clients->regional_is_on && !c->transaction;
 }
 
-static void add_database(struct footprint *f, const struct client *c, unsigned id, const struct slice *argv) {
+static void add_database(struct footprint *f, struct client *c, unsigned id, const struct slice *argv) {
     int64_t db;
     if (id == CMD_PING || id == CMD_ECHO) return;
-    if (id != CMD_SELECT || transaction_queues(c)) {
+    if (id == CMD_PUBLISH && f->effects & EFFECT(MESSAGE)) {
+        if (c->order.flight.effects & EFFECT(MESSAGE) && c->order.message_db != c->db)
+            f->overlaps |= EFFECT(SELECT);
+        else
+            c->order.message_db = c->db;
+    } else if (id != CMD_SELECT || transaction_queues(c)) {
         f->effects |= EFFECT(DATABASE);
         f->overlaps |= EFFECT(SELECT);
     } else if (num_parse_int64(argv[1].ptr, argv[1].len, &db) && db != c->db) {

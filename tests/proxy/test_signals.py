@@ -113,7 +113,8 @@ def test_mixed_pipelines_go_on(sandbox):
     c, other = proxy.connect(), proxy.connect()
     for commands in ([("PUBLISH", "news", 1)], [("DEL", LIST, "{c}x")], [("DEL", LIST), ("MGET", LIST, DATA), ("MGET", "{c}x", DATA)],
                      [("DEL", LIST), ("MSET", "{b}x", 1, DATA, 1)], [("MULTI",), ("RPUSH", LIST, 1), ("EXEC",)],
-                     [("EVAL", PUSH, 1, LIST), ("PUBLISH", "news", 1)], [("SELECT", 1), ("GET", LIST), ("SELECT", 0)]):
+                     [("EVAL", PUSH, 1, LIST), ("PUBLISH", "news", 1)], [("SELECT", 1), ("GET", LIST), ("SELECT", 0)],
+                     [("SELECT", 1), ("PUBLISH", "news", 1), ("SELECT", 0)]):
         pipeline = [*8 * [WRITE, *commands], ("SET", "{f}mark", 1)]
         with stalled(slow):
             send(c, pipeline)
@@ -160,6 +161,15 @@ def test_exact_order_holds_across_databases(sandbox, shards, strict):
     replies(c, [words for n in range(40) for words in (("SELECT", n % 3), ("SET", DATA, n))])
     writes = (line for line in iter(monitor.read, None) if DATA.encode() in line)
     assert [int(next(writes).split(b'"')[-2]) for _ in range(40)] == list(range(40))
+
+
+def test_messages_keep_their_order_across_databases(sandbox, rng):
+    proxy, _, _ = start(sandbox, 1)
+    subscriber = proxy.connect()
+    subscriber.run("SUBSCRIBE", "news")
+    replies(proxy.connect(), [words for n in range(100) for words in
+                              (("SELECT", 2), WRITE, ("SELECT", int(rng.random() < 0.2)), ("PUBLISH", "news", n))])
+    assert [int(subscriber.read()[2]) for _ in range(100)] == list(range(100))
 
 
 def test_a_short_pipeline_keeps_its_order_across_databases(sandbox):
