@@ -676,14 +676,15 @@ static bool changes_connections(const struct way *way) {
            fresh_reads_wait(c, way->spec, way->places.first);
 }
 
+static void begin_flight(struct client *c) {
+    c->order.flight.effects = 0;
+    c->order.is_repeated = false;
+    if (unlikely(c->order.written.len != 0) && !transaction_queues(c)) buf_clear(&c->order.written);
+}
+
 static void describe(struct way *way) {
     struct client *c = way->client;
     struct footprint *f = &way->footprint;
-    if (c->first == NULL) {
-        c->order.flight.effects = 0;
-        c->order.is_repeated = false;
-        if (unlikely(c->order.written.len != 0) && !transaction_queues(c)) buf_clear(&c->order.written);
-    }
     f->via = changes_connections(way) ? VIA_OTHER : c->first ? via_of(way) : VIA_SHARED;
     bool queues = is_queued(way);
     f->slot = unlikely(c->servers->router.is_pool || queues) ? PLACE_NONE : (int32_t)destination(way);
@@ -761,7 +762,7 @@ static void note_footprint(const struct way *way) {
         abandoned_note_keys(c, way->spec, way->argv, way->argc);
 }
 
-/* A shortcut for the commonest case: a plain command behind plain commands. The rule would allow it. */
+/* A shortcut for the commonest case: a plain command, alone or behind others. The rule would allow it. */
 static inline bool continues_plainly(const struct way *way) {
     const struct client *c = way->client;
     const struct command_spec *spec = way->spec;
@@ -769,9 +770,9 @@ static inline bool continues_plainly(const struct way *way) {
                         (uintptr_t)c->fresh | (c->order.flight.effects & ~FOOTPRINT_PLAIN_PASSES) |
                         c->clients->probes->count | c->order.failed.input_bytes |
                         (c->flags & CLIENT_RESTRICTED);
-    return c->first && !unusual && spec->route == ROUTE_ONE_SLOT && way->places.first >= 0 &&
-           !way->places.spans && footprint_is_plain(c, spec) && !fresh_reads_apply(c) &&
-           order_via(c) == VIA_SHARED;
+    return !unusual && spec->route == ROUTE_ONE_SLOT && way->places.first >= 0 && !way->places.spans &&
+           footprint_is_plain(c, spec) && !fresh_reads_apply(c) &&
+           (c->first == NULL || order_via(c) == VIA_SHARED);
 }
 
 static enum client_wait reason_to_wait(struct way *way) {
@@ -781,9 +782,10 @@ static enum client_wait reason_to_wait(struct way *way) {
     if (unlikely(c->overdue != NULL) && overtakes_overdue(way) && overdue_pause(c)) return WAIT_OVERDUE;
     if (abandoned_exist(c->thread) && abandoned_precede(c, way->spec, way->argv, way->argc))
         return WAIT_ABANDONED;
+    if (c->first == NULL) begin_flight(c);
     way->is_plain = continues_plainly(way);
     if (likely(way->is_plain)) {
-        must_slow((describe(way), keeps_order(way) && !way->is_held));
+        must_slow((describe(way), c->first == NULL || (keeps_order(way) && !way->is_held)));
         return WAIT_NONE;
     }
     describe(way);
