@@ -455,6 +455,15 @@ static void on_filled(struct io_stream *s) {
     c->flags &= ~(uint32_t)CLIENT_READS_LARGE_ARG;
 }
 
+/* A client that sends without awaiting its replies may share its connection, and gets each reply at once. */
+static void choose_gathering(struct client *c, bool was_idle) {
+    if (unlikely(c->flags & CLIENT_GATHERS)) {
+        c->flags &= ~(uint32_t)CLIENT_GATHERS;
+        if (io_timer_is_set(&c->late_flush)) client_touch_output(c);
+    }
+    if (unlikely(c->held || c->batch || c->wait == WAIT_ORDER) && was_idle) c->flags |= CLIENT_GATHERS;
+}
+
 static void on_recv(struct io_stream *s, struct io_buf buf) {
     struct client *c = client_of(s);
     if (c->flags & CLIENT_CLOSE_WHEN_SENT) {
@@ -464,6 +473,7 @@ static void on_recv(struct io_stream *s, struct io_buf buf) {
     c->active_us = io_now_us(s->io);
     c->thread->stats.bytes_in += buf.len;
     c->order.last_reservation = 0;
+    bool was_idle = c->first == NULL;
     if (unlikely(c->order.failed.input_bytes > c->tail_len - c->tail_pos))
         c->order.failed.input_bytes = c->tail_len - c->tail_pos;
     if (c->wait) {
@@ -480,6 +490,7 @@ static void on_recv(struct io_stream *s, struct io_buf buf) {
     }
     io_buf_return(s->io, buf);
     if (c->flags & CLIENT_CLOSED) return;
+    choose_gathering(c, was_idle);
     check_query(c);
     if (!c->wait) await_large_arg(c);
 }
@@ -555,6 +566,7 @@ void client_tend(struct client *c, int64_t now_us) {
 
 void client_flush(struct client *c) {
     if (c->flags & CLIENT_CLOSED) return;
+    if (unlikely(io_timer_is_set(&c->late_flush))) io_timer_cancel(c->thread->io, &c->late_flush);
     bool closing = c->flags & CLIENT_CLOSE_WHEN_SENT;
     if (unlikely(c->flags & CLIENT_GONE) && !io_stream_sending(&c->stream)) {
         outlet_reset(&c->out);
@@ -569,6 +581,10 @@ void client_flush(struct client *c) {
     if (unlikely(may_finish_pipeline(c))) io_stream_recv_resume(&c->stream);
     c->active_us = io_now_us(c->thread->io);
     check_unread(c, c->active_us);
+}
+
+static void on_late_flush(struct io_timer *timer) {
+    client_flush(LIST_OWNER(timer, struct client, late_flush));
 }
 
 static bool drops_input_at_close(const struct client *c) {
@@ -678,6 +694,7 @@ void client_close(struct client *c, bool after_replies) {
     c->flags &= ~(uint32_t)CLIENT_DETOURS;
     list_remove(&c->ready);
     list_remove(&c->dirty);
+    io_timer_cancel(c->thread->io, &c->late_flush);
     io_stream_close(&c->stream);
 }
 
@@ -735,6 +752,7 @@ void client_open(struct clients *clients, int socket, bool encrypted) {
     c->created_us = c->active_us = io_now_us(t->io);
     list_init(&c->ready);
     list_init(&c->dirty);
+    io_timer_init(&c->late_flush, on_late_flush);
     list_append(&clients->all, &c->all);
     clients->count++;
     __atomic_add_fetch(&t->crew->clients, 1, __ATOMIC_RELAXED);

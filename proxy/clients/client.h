@@ -26,6 +26,7 @@ enum client_flags {
     CLIENT_NEEDS_AUTH = 1 << 0, /* ignored while no password is required: see client_needs_auth */
     CLIENT_CLOSE_WHEN_SENT = 1 << 1,
     CLIENT_EOF = 1 << 2,      /* has closed its sending side; its requests are still answered */
+    CLIENT_GATHERS = 1 << 3,  /* its pipeline takes several round trips, whose replies leave together */
     CLIENT_READONLY = 1 << 5, /* may be served by replicas */
     CLIENT_CLOSED = 1 << 6,
     CLIENT_MID_REPLY = 1 << 7,        /* its output ends with a partial reply, so pushes must wait */
@@ -203,7 +204,8 @@ struct client {
     char *tail;                  /* owned; input that is not dispatched yet */
     size_t tail_pos, tail_len, tail_cap;
     int64_t created_us, active_us;
-    int64_t unread_us; /* since when its output is over the soft limit; 0: it is not */
+    struct io_timer late_flush; /* with CLIENT_GATHERS: set while replies wait for the others */
+    int64_t unread_us;          /* since when its output is over the soft limit; 0: it is not */
     const struct command_spec *last_command;
     uint64_t extended_serial; /* of the request that waits without a limit (routing/outage.h) */
     bool awaits_jobs;         /* a worker that has sent a blocking pop, or has recorded a job */

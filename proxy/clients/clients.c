@@ -6,6 +6,7 @@
 #include "proxy/clients/callers.h"
 
 #define TEND_US        1000000
+#define GATHER_US      2000
 #define HELD_BYTES_MAX 4096
 
 static struct client *client_at(struct link *at) {
@@ -51,18 +52,27 @@ void clients_go_on(struct clients *c) {
     }
 }
 
+static bool awaits_more_replies(const struct client *c) {
+    uint32_t urgent = CLIENT_CLOSE_WHEN_SENT | CLIENT_EOF | CLIENT_WAITS | CLIENT_MONITORS | CLIENT_TARGET;
+    if (c->flags & urgent || c->own || c->listens || c->tracker) return false;
+    return c->first && outlet_waiting(&c->out) < HELD_BYTES_MAX;
+}
+
+/* A send costs about as much as a round trip to a server. The timer keeps a slow shard from delaying the
+ * replies of the others for long. */
+static void flush_or_gather(struct client *c) {
+    if (likely(!(c->flags & CLIENT_GATHERS)) || c->wait == WAIT_CAPACITY || !awaits_more_replies(c))
+        client_flush(c);
+    else if (!io_timer_is_set(&c->late_flush))
+        io_timer_set(c->thread->io, &c->late_flush, io_now_us(c->thread->io) + GATHER_US);
+}
+
 void clients_flush(struct clients *c) {
     while (!list_empty(&c->dirty)) {
         struct client *one = LIST_OWNER(c->dirty.next, struct client, dirty);
         list_remove(&one->dirty);
-        client_flush(one);
+        flush_or_gather(one);
     }
-}
-
-static bool awaits_more_replies(const struct client *c) {
-    uint32_t urgent = CLIENT_CLOSE_WHEN_SENT | CLIENT_EOF | CLIENT_WAITS | CLIENT_MONITORS;
-    if (c->flags & urgent || c->wait || c->own || c->listens || c->tracker) return false;
-    return c->first && outlet_waiting(&c->out) < HELD_BYTES_MAX;
 }
 
 void clients_flush_answered(struct clients *c) {
@@ -71,10 +81,10 @@ void clients_flush_answered(struct clients *c) {
     while (!list_empty(&c->dirty)) {
         struct client *one = LIST_OWNER(c->dirty.next, struct client, dirty);
         list_remove(&one->dirty);
-        if (awaits_more_replies(one))
+        if (!one->wait && awaits_more_replies(one))
             list_append(&held, &one->dirty);
         else
-            client_flush(one);
+            flush_or_gather(one);
     }
     list_insert_after(&held, &c->dirty);
     list_remove(&held);
