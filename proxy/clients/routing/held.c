@@ -10,7 +10,8 @@
 #include "proxy/clients/routing/scripts.h"
 
 #define ALTERNATIONS_MAX 8
-#define FEW_SIGNALS      4 /* each may cost a round trip */
+#define FEW_SIGNALS      4  /* each may cost a round trip */
+#define STAYS_IN_ROW_MAX 32 /* then a walk ends, or a long chain of signals would take quadratic time */
 
 struct held_request {
     struct link link;
@@ -30,11 +31,16 @@ struct alternation {
     unsigned changes;
 };
 
-struct held {
-    struct link requests; /* in the order of the queue; never empty */
-    bool has_any;         /* this and the next two describe the requests that precede */
+/* The sum of some held requests. */
+struct summary {
+    bool has_any;
     uint64_t effects;
     struct slot_set slots;
+};
+
+struct held {
+    struct link requests; /* in the order of the queue; never empty */
+    struct summary all;   /* may include some that have left */
     uint64_t signals;     /* how many were added */
     uint64_t deleted_key; /* the hash of the latest deletion's key */
     struct alternation alternation, before_last;
@@ -44,10 +50,10 @@ static struct held_request *request_at(struct link *at) {
     return LIST_OWNER(at, struct held_request, link);
 }
 
-static void note(struct held *held, const struct held_request *h) {
-    held->has_any = true;
-    held->effects |= h->footprint.effects;
-    if (h->place != REQUEST_NO_PLACE) slot_set_add(&held->slots, h->place);
+static void note(struct summary *sum, const struct held_request *h) {
+    sum->has_any = true;
+    sum->effects |= h->footprint.effects;
+    if (h->place != REQUEST_NO_PLACE) slot_set_add(&sum->slots, h->place);
 }
 
 uint64_t held_awaits(const struct footprint *f) {
@@ -60,11 +66,15 @@ static uint64_t effects_of(const struct command_spec *spec) {
     return order_write_effect(spec) | (spec->id == CMD_EXEC || scripts_runs(spec) ? EFFECT(PROGRAM) : 0);
 }
 
-bool held_precedes(const struct client *c, const struct footprint *f, uint32_t place) {
-    if (c->held == NULL) return false;
-    if (c->held->signals <= FEW_SIGNALS) return c->held->has_any;
+static bool precedes(const struct held *held, const struct summary *earlier, const struct footprint *f,
+                     uint32_t place) {
+    if (held->signals <= FEW_SIGNALS) return earlier->has_any;
     uint64_t own_kind = f->effects & (EFFECTS_SIGNALS | EFFECT(MESSAGE));
-    return c->held->effects & (f->overlaps | own_kind) || slot_set_has(&c->held->slots, place);
+    return earlier->effects & (f->overlaps | own_kind) || slot_set_has(&earlier->slots, place);
+}
+
+bool held_precedes(const struct client *c, const struct footprint *f, uint32_t place) {
+    return c->held && precedes(c->held, &c->held->all, f, place);
 }
 
 /* --- two patterns that would otherwise take a round trip for each key --- */
@@ -113,7 +123,7 @@ static struct held_request *append(struct request *whole, const struct footprint
     struct held_request *h = mem_alloc(sizeof(*h) + text.len);
     *h = (struct held_request){.whole = whole, .footprint = *f, .place = place, .db = c->db, .len = text.len};
     memcpy(h->text, text.ptr, text.len);
-    note(c->held, h);
+    note(&c->held->all, h);
     list_append(&c->held->requests, &h->link);
     if (last && last->whole == whole) {
         h->footprint = last->footprint;
@@ -208,10 +218,12 @@ static void send_or_fail(struct client *c, struct link *requests) {
     c->db = db;
 }
 
-static bool must_stay(const struct client *c, const struct held_request *h, const struct flight *sent) {
+static bool must_stay(const struct client *c, const struct held_request *h, const struct summary *staying,
+                      const struct flight *sent) {
     const struct footprint *f = &h->footprint;
     if (f->effects & EFFECT(SELECT)) return h->whole != c->first && c->held->signals <= FEW_SIGNALS;
-    return held_precedes(c, f, h->place) || flight_passed(sent, c->servers->map, f->overlaps, f->slot);
+    return precedes(c->held, staying, f, h->place) ||
+           flight_passed(sent, c->servers->map, f->overlaps, f->slot);
 }
 
 /* While requests may be on their way to another server, a held one waits for all that were sent before it. */
@@ -220,23 +232,24 @@ static void take_due(struct client *c, struct link *due) {
     bool is_settled = order_via(c) == VIA_SHARED && c->clients->probes->count == 0, is_stopped = false;
     struct flight sent = {.effects = c->order.flight.effects & EFFECT(SELECT)};
     struct link *next = held->requests.next;
-    held->has_any = false;
-    held->effects = 0;
-    held->slots = (struct slot_set){0};
+    struct summary staying = {0};
+    unsigned stays_in_row = 0;
     for (const struct request *r = c->first; next != &held->requests; r = r->next) {
         if (r->flags & REQUEST_ANSWERED) continue;
         struct link *first = next;
         bool stays = false;
         for (; next != &held->requests && request_at(next)->whole == r; next = next->next) {
             is_stopped |= !is_settled && r != c->first && probe_pending(c->clients, request_at(next)->place);
-            stays = stays || is_stopped || must_stay(c, request_at(next), &sent);
+            stays = stays || is_stopped || must_stay(c, request_at(next), &staying, &sent);
         }
         is_stopped |= !is_settled && first == next;
+        if (first != next) stays_in_row = stays ? stays_in_row + 1 : 0;
+        if (stays_in_row > STAYS_IN_ROW_MAX) return;
         while (first != next) {
             struct held_request *h = request_at(first);
             first = first->next;
             if (stays) {
-                note(held, h);
+                note(&staying, h);
             } else {
                 list_remove(&h->link);
                 list_append(due, &h->link);
@@ -246,6 +259,7 @@ static void take_due(struct client *c, struct link *due) {
             flight_add(&sent, c->servers->map, effects_of(r->spec),
                        r->place < SLOTS_COUNT ? (int32_t)r->place : -1);
     }
+    held->all = staying;
 }
 
 void held_release(struct client *c) {
