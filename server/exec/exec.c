@@ -113,6 +113,11 @@ inline void exec_note_key(struct exec *x, struct session *s, struct slice key, u
 }
 
 void exec_note_keys(struct exec *x, struct call *call, bool wrote) {
+    int single = command_key_single(call->spec);
+    if (likely(single > 0 && single < call->argc)) {
+        exec_note_key(x, call->session, call->argv[single], call_hash(call, single), wrote);
+        return;
+    }
     struct key_refs keys;
     key_refs_init(&keys);
     if (command_keys(call->spec, call->argv, call->argc, &keys) == KEYS_OK)
