@@ -24,6 +24,7 @@
 #define MEMORY_MAX     (12 * 1024 * 1024)
 #define MEMORY_GREEDY  (9 * 1024 * 1024) /* 1,024 replies under way, and 1 MB that was not taken */
 #define FINISH_SECONDS 40
+#define MOVE_SEEDS     (UINT64_C(1) << 62) /* higher seeds begin with many slot moves */
 #ifdef TORC_SANITIZED
 #define SEEDS 8 /* a sanitized build is many times slower */
 #else
@@ -105,6 +106,17 @@ static void move_slots(struct trial *t) {
     run(t, SECOND / 10);
 }
 
+/* A few moves seldom meet a pipeline at the moment that could reorder it. */
+static void move_often(struct trial *t) {
+    struct cluster *cluster = t->w->cluster;
+    for (int times = 0; times < 60 && !is_bad(t); times++) {
+        for (uint16_t slot = 0; slot < SLOTS_COUNT; slot++)
+            if (cluster->owner[slot] != 0)
+                cluster_move(cluster, slot, 1 + cluster->owner[slot] % (cluster->count - 1));
+        run(t, SECOND / 10);
+    }
+}
+
 static void do_fault(struct trial *t) {
     unsigned kind = (unsigned)draw(t, 8);
     if (getenv("TORC_SIM_LOG")) print_message("%lld us: fault %u\n", (long long)sim_now_us(t->w->sim), kind);
@@ -174,6 +186,7 @@ static struct outcome try_seed(uint64_t seed, bool clean) {
     struct outcome outcome = {.complaint = ""};
     set_up(t, seed);
     run(t, SECOND / 4);
+    if (seed > MOVE_SEEDS) move_often(t);
     for (unsigned faults = 3 + (unsigned)draw(t, 10); faults && !is_bad(t); faults--) {
         do_fault(t);
         run(t, (int64_t)draw(t, SECOND / 2));
@@ -264,10 +277,12 @@ static void planted_faults_are_found(void **state) {
     enum { TRIES = 200 };
     assert_false(found_by(PLANT_NONE, 3)); /* what finds a fault must not find one where there is none */
     for (int plant = PLANT_NONE + 1; plant < PLANTS; plant++) {
-        uint64_t seed = 1;
-        while (seed <= TRIES && !found_by((enum plant)plant, seed))
+        uint64_t base = plant == PLANT_BLIND_MOVE ? MOVE_SEEDS : 0, seed = base + 1;
+        while (seed <= base + TRIES && !found_by((enum plant)plant, seed))
             seed++;
-        if (seed > TRIES) fail_msg("'%s': not found within %d seeds", planted_name((enum plant)plant), TRIES);
+        if (seed > base + TRIES)
+            fail_msg("'%s': not found within %d seeds", planted_name((enum plant)plant), TRIES);
+        if (base) assert_false(found_by(PLANT_NONE, seed));
         print_message("'%s': found with seed %llu\n", planted_name((enum plant)plant),
                       (unsigned long long)seed);
     }
