@@ -6,9 +6,11 @@
 #include <sys/param.h>
 
 #define KEYS_MIN 1000 /* a server's fixed memory is spread over at least so many keys */
-/* Clients wait so long at most for the copy, which leaves time for the switch within a proxy's timeout. */
-#define ADD_WAIT_MS    2000
-#define REMOVE_WAIT_MS 3000
+
+struct step {
+    struct queue_pin line;
+    uint64_t wait_ms;
+};
 
 static struct slice info_of(const struct measurement *m, const char *id) {
     const struct server *s = monitored_find(m->monitored, id);
@@ -34,7 +36,7 @@ static void read_group(const struct measurement *m, const struct record_group *g
     f->bytes += bytes_scaled(memory.used + memory.cold, keys, all + KEYS_MIN);
 }
 
-static bool next_line(const struct measurement *m, bool may_move, unsigned queue, struct queue_pin *next) {
+static bool next_step(const struct measurement *m, bool may_move, unsigned queue, struct step *next) {
     const struct record *r = controller_record(m->monitored->controller);
     struct queue_facts f = {.may_move = may_move,
                             .wall_ms = (uint64_t)io_wall_us(m->monitored->watch.io) / 1000};
@@ -48,43 +50,44 @@ static bool next_line(const struct measurement *m, bool may_move, unsigned queue
     f.shards = shards;
     for (unsigned i = 0; i < r->group_count; i++)
         if (r->groups[i].slots) read_group(m, &r->groups[i], queue, &f);
-    bool is_due = queue_rules_next(r, queue, &f, next);
+    bool is_due = queue_rules_next(r, queue, &f, &next->line);
+    if (is_due) next->wait_ms = queue_rules_wait_ms(r, queue, shards, next->line);
     mem_free(shards);
     return is_due;
 }
 
 /* Returns QUEUE_PINS if no step is due. A new change replaces the outcome of the last, so it comes second. */
-static unsigned next_queue(const struct measurement *m, bool may_move, struct queue_pin *next) {
+static unsigned next_queue(const struct measurement *m, bool may_move, struct step *next) {
     unsigned found = QUEUE_PINS;
     for (unsigned queue = 0; queue < QUEUE_PINS; queue++) {
-        struct queue_pin line;
-        if (!next_line(m, may_move, queue, &line)) continue;
-        *next = line;
+        struct step step;
+        if (!next_step(m, may_move, queue, &step)) continue;
+        *next = step;
         found = queue;
-        if (line.rest_ms == 0) break;
+        if (step.line.rest_ms == 0) break;
     }
     return found;
 }
 
 bool queue_keeper_is_due(const struct measurement *m, bool may_move) {
-    return next_queue(m, may_move, &(struct queue_pin){0}) < QUEUE_PINS;
+    return next_queue(m, may_move, &(struct step){0}) < QUEUE_PINS;
 }
 
 bool queue_keeper_step(const struct measurement *m, bool may_move, struct record *r, struct buf *why) {
-    struct queue_pin next = {0};
+    struct step next = {0};
     unsigned queue = next_queue(m, may_move, &next);
     if (queue == QUEUE_PINS) return false;
     struct pin_change change = {.id = rng_next(m->monitored->rng) >> 3 << 2 | 2,
-                                .removes = next.state != QUEUE_PIN_ADDING,
+                                .removes = next.line.state != QUEUE_PIN_ADDING,
                                 .pin = queue_pin_of(queue),
-                                .wait_ms = next.state == QUEUE_PIN_ADDING ? ADD_WAIT_MS : REMOVE_WAIT_MS};
-    if (next.rest_ms == 0)
+                                .wait_ms = next.wait_ms};
+    if (next.line.rest_ms == 0)
         r->version++;
     else if (!controller_pins_begin(m->monitored->controller, r, &change, why))
         return false;
     else
         log_notice(m->monitored->watch.log, "%s %s, because %s", change.removes ? "Unpinning" : "Pinning",
-                   change.pin.name, queue_pin_reason(next.state));
-    queue_pin_write(r, queue, next);
+                   change.pin.name, queue_pin_reason(next.line.state));
+    queue_pin_write(r, queue, next.line);
     return true;
 }

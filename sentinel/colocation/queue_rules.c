@@ -13,6 +13,11 @@
 #define REST_MS_MIN       5000    /* after a removal that has failed */
 #define REST_MS_MAX       3600000
 #define FAILED_REST_MS    600000
+/* These leave time for the switch within a proxy's timeout. */
+#define ADD_WAIT_MS    2000
+#define REMOVE_WAIT_MS 3000
+/* One long wait is better than a shard that refuses writes or evicts jobs for good. */
+#define URGENT_WAIT_MS 60000
 
 /* The record's latest change if it is about this pin, or NULL. */
 static const struct pin_change *change_of(const struct record *r, const struct pin *pin) {
@@ -97,6 +102,14 @@ static enum queue_pin_state judge(const struct record *r, const struct pin *pin,
 static uint64_t next_rest_ms(struct queue_pin line, uint64_t wall_ms) {
     if (line.rest_ms == 0) return REST_MS_MIN;
     return wall_ms > line.at_ms + line.rest_ms ? MIN(4 * line.rest_ms, REST_MS_MAX) : 0;
+}
+
+uint64_t queue_rules_wait_ms(const struct record *r, unsigned queue, const struct shard_facts *shards,
+                             struct queue_pin next) {
+    if (next.state == QUEUE_PIN_ADDING) return ADD_WAIT_MS;
+    bool is_repeated = next.rest_ms > REST_MS_MIN;
+    return is_repeated && is_filling(r, shards, r->owner[queue_pin_of(queue).slot]) ? URGENT_WAIT_MS
+                                                                                    : REMOVE_WAIT_MS;
 }
 
 bool queue_rules_next(const struct record *r, unsigned queue, const struct queue_facts *facts,

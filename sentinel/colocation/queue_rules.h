@@ -19,5 +19,8 @@ struct queue_facts {
 /* Returns false if nothing is due. If *next has a `rest_ms`, a change of the pin must begin with it. */
 bool queue_rules_next(const struct record *r, unsigned queue, const struct queue_facts *facts,
                       struct queue_pin *next);
+/* How long clients may wait for the copy of that change. */
+uint64_t queue_rules_wait_ms(const struct record *r, unsigned queue, const struct shard_facts *shards,
+                             struct queue_pin next);
 
 #endif

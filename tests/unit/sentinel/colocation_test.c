@@ -437,6 +437,18 @@ static void test_a_queue_rests_between_changes(void **state) {
     assert_int_equal(queue_change_ms(&f), 16000);
 }
 
+static void test_clients_wait_long_only_to_save_a_filling_shard(void **state) {
+    static const struct {
+        uint64_t used_mb, rest_ms, wait_ms;
+    } rows[] = {{10, 5000, 3000}, {10, 20000, 3000}, {90, 5000, 3000}, {90, 20000, 60000}};
+    for (size_t i = 0; i < sizeof(rows) / sizeof(*rows); i++) {
+        struct queue_pin removal = {QUEUE_PIN_LARGE, true, NOW_MS, rows[i].rest_ms};
+        shards[record.owner[queue_pin_of(0).slot]] =
+            (struct shard_facts){.memory.used = rows[i].used_mb * MB, .memory.limit = 100 * MB};
+        assert_int_equal(queue_rules_wait_ms(&record, 0, shards, removal), rows[i].wait_ms);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {TEST(test_sets_merge_and_lapse),
                                        TEST(test_invalid_lines),
@@ -458,6 +470,7 @@ int main(void) {
                                        TEST(test_many_pairs_spread),
                                        TEST(test_a_queue_is_pinned_within_the_bounds),
                                        TEST(test_a_queue_rests_between_changes),
+                                       TEST(test_clients_wait_long_only_to_save_a_filling_shard),
                                        TEST(test_a_chain_of_pairs_does_not_pile_up)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
