@@ -87,8 +87,9 @@ static void assess_modules(struct shard *sh, struct assessment *a) {
 
 /* Whether an application would notice that Torc has the default instead. */
 static bool must_be_copied(const char *name, const char *value) {
-    static const char *const names[] = {"maxmemory", "maxmemory-policy", "notify-keyspace-events",
-                                        "requirepass", NULL};
+    static const char *const names[] = {
+        "maxmemory", "maxmemory-policy", "notify-keyspace-events", "min-replicas-to-write", "requirepass",
+        NULL};
     static const char *const defaults[] = {"", "0", "noeviction", NULL};
     return matches_any(name, names) && !matches_any(value, defaults);
 }
@@ -118,6 +119,8 @@ static void add_options(struct shard *sh, struct texts *lines, struct assessment
         const char *name = pairs.items[i].bytes;
         if (must_be_copied(name, pairs.items[i + 1].bytes)) assessment_add(a, REMARK_NOT_COPIED, "%s", name);
         if (pairs.items[i + 1].len == 0 || matches_any(name, left_out)) continue;
+        if (strcmp(name, "databases") == 0)
+            a->last_database = (int)info_text_number(text_slice(&pairs.items[i + 1])) - 1;
         if (strcmp(name, "notify-keyspace-events") == 0) assessment_add(a, REMARK_EVENTS, "%s", name);
         buf_clear(&line);
         buf_printf(&line, "%s ", name);

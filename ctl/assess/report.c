@@ -28,6 +28,9 @@ static const struct {
     [REMARK_UNKNOWN_OPTIONS] = {NOTICES, "unknown_options", "Options that Torc does not know"},
     [REMARK_NOT_COPIED] = {NOTICES, "not_copied",
                            "An import copies no options or users, so set these in Torc yourself"},
+    [REMARK_IMPORT_RIGHTS] =
+        {NOTICES, "import_rights",
+         "Some keys could not be read. The import needs a user that may run these commands on all keys"},
     [REMARK_CLUSTER_CLIENTS] = {NOTICES, "cluster_clients",
                                 "The proxy looks like one server, so turn this off in your clients"},
     [REMARK_SCRIPTS] = {NOTICES, "scripts", "Scripts run on LuaJIT, with a few differences"},
@@ -50,6 +53,9 @@ static const struct {
     [REMARK_SOURCE_SIZE] =
         {NOT_SEEN, "large_values",
          "Large values of these types are assumed to take as much memory as at the source"},
+    [REMARK_PARTLY_READ] =
+        {NOT_SEEN, "partly_read",
+         "Large values of these types were only sampled, so the memory may lack a few huge elements"},
     [REMARK_INDEXES] = {NOT_SEEN, "indexes", "The memory does not include"},
     [REMARK_UNSURE] = {NOT_SEEN, "unsure", "Assess a snapshot for a better memory figure, because"},
 };

@@ -12,6 +12,7 @@ enum remark {
     REMARK_UNREADABLE_DATA,
     REMARK_UNKNOWN_OPTIONS,
     REMARK_NOT_COPIED,
+    REMARK_IMPORT_RIGHTS,
     REMARK_CLUSTER_CLIENTS,
     REMARK_SCRIPTS,
     REMARK_LUA_API,
@@ -26,6 +27,7 @@ enum remark {
     REMARK_USAGE,
     REMARK_KEYS_LEFT_OUT,
     REMARK_SOURCE_SIZE,
+    REMARK_PARTLY_READ,
     REMARK_INDEXES,
     REMARK_UNSURE,
     REMARKS
@@ -36,7 +38,7 @@ struct assessment {
     struct buf source; /* such as "Redis 8.8.0" */
     uint64_t keys;
     uint64_t source_bytes, memory_bytes, uncompressed_bytes; /* 0: unknown */
-    int last_database;                                       /* the highest that has keys */
+    int last_database;                                       /* the highest that exists or has keys */
     bool needs_scan; /* an import probably cannot connect as a replica */
     struct texts items[REMARKS];
     struct texts next; /* commands */

@@ -165,6 +165,8 @@ static void measure_large(struct sampler *s, const struct listed_key *k) {
         s->unmeasured_bytes += k->weight * (double)k->bytes;
         assessment_add(s->a, REMARK_SOURCE_SIZE, "%s%s", PRINTABLE(text_slice(&k->type)),
                        k->is_guessed ? " (guessed from its length)" : "");
+    } else if (strcmp(k->type.bytes, "string") != 0) {
+        assessment_add(s->a, REMARK_PARTLY_READ, "%s", PRINTABLE(text_slice(&k->type)));
     }
     estimate_add_bytes(s->estimate, k->weight * (double)(bytes ? bytes : k->bytes));
     s->measured_keys += k->weight;
@@ -327,6 +329,8 @@ static void finish(struct sampler *s) {
     if (s->refused_keys > 0)
         assessment_add(s->a, REMARK_KEYS_LEFT_OUT, "about %.0f (TYPE, MEMORY USAGE or DUMP was refused)",
                        s->refused_keys);
+    if (s->a->needs_scan && (s->is_unlisted || s->refused_keys > 0))
+        assessment_add(s->a, REMARK_IMPORT_RIGHTS, "SCAN, DUMP, PTTL");
     if (!s->is_unlisted && s->refused_keys <= s->measured_keys)
         estimate_finish(s->estimate, s->from->ctl->link.io, all > 0 ? all / s->measured_keys : 1, s->a);
     if (s->a->memory_bytes) note_doubts(s);

@@ -261,7 +261,11 @@ bool ctl_take_options(const struct ctl_option *options, int *count, char **words
         given |= bit;
         int taken = ctl_take_option(options, *count - i, words + i);
         if (taken == 0 && strncmp(words[i], "--", 2) == 0) {
-            ctl_fail(words[i], option ? "it needs a value" : "the command has no such option");
+            words[i][strcspn(words[i], "=")] = '\0'; /* the rest may be a password */
+            option = find_option(options, words[i]);
+            ctl_fail(words[i], !option         ? "the command has no such option"
+                               : option->value ? "it needs a value, after a space"
+                                               : "it takes no value");
             suggest_option(options, words[i]);
             return false;
         }

@@ -111,6 +111,7 @@ def test_a_hash_with_a_few_large_fields(sandbox, peer, fields, period, size):
     ("ACL SETUSER app ~it's ~a\"b (~c +get)", "notices", "not_copied", "user app"),
     ("CONFIG SET lua-enable-insecure-api yes", "notices", "lua_api", "lua-enable-insecure-api"),
     ("MIGRATE 127.0.0.1 {port} nokey 0 100", "notices", "refused", "MIGRATE"),
+    ("SET b 1; ACL SETUSER default resetkeys ~a -replconf", "notices", "import_rights", "DUMP"),
     ("LMOVE a b LEFT LEFT", "with_shards", "transactions", "LMOVE"),
     ("BRPOP a b 0.01", "with_shards", "transactions", "BRPOP"),
     ("SET a 1; SETRANGE b 9000000 x; ACL SETUSER default resetkeys ~a", "not_seen", "unsure", "used_memory")])
@@ -120,6 +121,12 @@ def test_remarks(sandbox, valkey, commands, section, kind, expected):
         source.run(*command.split())
     report = assess(sandbox, source.address)
     assert expected in remarks(report, section)[kind] and report["obstacles"] == []
+
+
+def test_a_sampled_value_is_named(sandbox, valkey):
+    source = sandbox.server(program=valkey.server)
+    source.run("EVAL", "for i = 1, 1e5 do redis.call('SADD', 's', 'm' .. i) end", 0)
+    assert "set" in remarks(assess(sandbox, source.address), "not_seen")["partly_read"]
 
 
 @pytest.mark.parametrize("options, command", [
@@ -135,6 +142,7 @@ def test_mistakes_get_advice(sandbox, redis8):
     source = sandbox.server(program=redis8.server)
     source.run("ACL", "SETUSER", "app", "on", ">p", "+@all", "-@dangerous")
     for expected, words in [("Did you mean '--source-password'?", ["assess", source.address, "--source-pasword", "p"]),
+                            ("--source-password: it needs a value", ["assess", source.address, "--source-password=p"]),
                             ("Did you mean '--json'?", ["assess", source.address, "--jsno"]),
                             ("+info", ["assess", source.address, "--source-user", "app", "--source-password", "p"]),
                             ("No such file", ["assess", sandbox.folder / "nope.rdb"]),
