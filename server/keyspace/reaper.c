@@ -3,7 +3,7 @@
  *      take ──► [dead] [dead] [dead] ──► job: up to JOB_BUDGET frees on a helper ──► done: merge, submit
  * again
  *
- * While a job is out, the head of the queue is the helper's; the loop only appends behind it. Small budgets
+ * While a job is out, the first members of the queue are the helper's; the loop only appends. Small budgets
  * keep used_memory honest while ten million keys go, since a job's frees are charged when it comes back. */
 #include "server/keyspace/reaper.h"
 #include "common/base/list.h"
@@ -17,6 +17,7 @@
 
 #define BYTES_SAMPLES 16
 #define JOB_BUDGET    100000 /* a few milliseconds of freeing */
+#define JOB_TABLES    64     /* the table of one slot usually costs less to free than to hand over */
 #define BUCKETS_STEP  ((size_t)8 << 20)
 
 struct dead {
@@ -33,8 +34,9 @@ struct reaper {
     struct memory_budget *memory;
     struct link queue;
     struct io_job job;
-    struct dead *eaten; /* the helper's while the job is out */
-    bool job_out, finished;
+    struct dead *eaten[JOB_TABLES]; /* the helper's while the job is out: one entry, or tables */
+    unsigned eaten_count, finished_count;
+    bool job_out;
     size_t pending, pending_bytes, freed;
 };
 
@@ -90,7 +92,10 @@ static void bury(struct reaper *reaper, struct dead *dead) {
 static void eat_head(void *arg) {
     struct reaper *reaper = arg;
     size_t budget = JOB_BUDGET;
-    reaper->finished = eat(reaper->eaten, &budget);
+    unsigned count = 0;
+    while (count < reaper->eaten_count && budget && eat(reaper->eaten[count], &budget))
+        count++;
+    reaper->finished_count = count;
 }
 
 static void job_work(struct io_job *job) {
@@ -100,17 +105,21 @@ static void job_work(struct io_job *job) {
 static void job_done(struct io_job *job) {
     struct reaper *reaper = LIST_OWNER(job, struct reaper, job);
     reaper->job_out = false;
-    if (reaper->finished)
-        bury(reaper, reaper->eaten);
-    else
-        weigh(reaper, reaper->eaten);
-    reaper->eaten = NULL;
+    for (unsigned i = 0; i < reaper->finished_count; i++)
+        bury(reaper, reaper->eaten[i]);
+    if (reaper->finished_count < reaper->eaten_count) weigh(reaper, reaper->eaten[reaper->finished_count]);
     submit(reaper);
 }
 
 static void submit(struct reaper *reaper) {
     if (reaper->io == NULL || reaper->job_out || list_empty(&reaper->queue)) return;
-    reaper->eaten = LIST_OWNER(reaper->queue.next, struct dead, link);
+    unsigned count = 0;
+    for (struct link *at = reaper->queue.next; at != &reaper->queue && count < JOB_TABLES; at = at->next) {
+        struct dead *dead = LIST_OWNER(at, struct dead, link);
+        if (count == 0 || dead->entry == NULL) reaper->eaten[count++] = dead;
+        if (dead->entry) break;
+    }
+    reaper->eaten_count = count;
     reaper->job_out = true;
     io_job_submit(reaper->io, &reaper->job, IO_LANE_CPU, job_work, job_done);
 }
