@@ -4,9 +4,9 @@
  * none is lost. */
 #include "server/cluster/bus.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "common/base/split.h"
 #include "common/failover/failure_report.h"
-#include <stdio.h>
 #include <string.h>
 
 #define WAITING_MAX    ((size_t)16 << 20) /* bytes queued for a slow peer; further messages are dropped */
@@ -15,7 +15,7 @@
 #define DEPARTED_US    2000000
 #define IDLE_US        60000000 /* without a message, after which a large cluster's links are closed */
 #define UNREPORTED_MAX 10       /* probe periods that a large cluster waits for a sentinel's first report */
-#define ADDRESS_MAX    (SLOT_MAP_HOST_MAX + 8)
+#define ADDRESS_MAX    (SLOT_MAP_HOST_MAX + 1 + NUM_INT64_CHARS_MAX)
 #define UNANSWERED_MAX 3 /* probes in a row, after which a peer counts as disconnected */
 
 struct peer {
@@ -116,8 +116,12 @@ static void on_tls_changed(void *owner) {
 
 /* --- the peers --- */
 
+/* Avoids snprintf, because each CLUSTER INFO looks up every member. */
 static struct slice address_of(const char *host, uint16_t port, char out[ADDRESS_MAX]) {
-    return (struct slice){out, (size_t)snprintf(out, ADDRESS_MAX, "%s:%u", host, port)};
+    size_t len = strnlen(host, SLOT_MAP_HOST_MAX);
+    memcpy(out, host, len);
+    out[len++] = ':';
+    return (struct slice){out, len + num_format_uint64(out + len, port)};
 }
 
 static void drop(struct peer *p) {

@@ -26,6 +26,8 @@ static void chain_members(const struct slot_map *m, uint16_t next[SLOT_MAP_MEMBE
 
 /* --- CLUSTER INFO --- */
 
+#define STATE_BYTES 600 /* about the size of the reply */
+
 static unsigned failed_slots(const struct cluster *c) {
     unsigned count = 0;
     for (unsigned i = 0; i < c->map.shard_count; i++)
@@ -56,13 +58,13 @@ static void write_state(struct buf *out, void *module) {
     const struct cluster *c = module;
     if (!c->started) return;
     unsigned long long epoch = c->map.epoch;
-    unsigned failed = failed_slots(c);
+    unsigned members_failed = failed_members(c), failed = members_failed ? failed_slots(c) : 0;
     bool ok = cluster_is_up(c) && !c->unavailable && (failed == 0 || !c->conf.full_coverage);
     buf_printf(out, "cluster_state:%s\r\n", ok ? "ok" : "fail");
     buf_printf(out, "cluster_slots_assigned:%u\r\ncluster_slots_ok:%u\r\n", c->map.assigned,
                c->map.assigned - failed);
     buf_printf(out, "cluster_slots_pfail:0\r\ncluster_slots_fail:%u\r\n", failed);
-    buf_printf(out, "cluster_nodes_pfail:0\r\ncluster_nodes_fail:%u\r\n", failed_members(c));
+    buf_printf(out, "cluster_nodes_pfail:0\r\ncluster_nodes_fail:%u\r\n", members_failed);
     buf_printf(out, "cluster_known_nodes:%u\r\ncluster_size:%u\r\n", members_known(c),
                shards_with_slots(&c->map));
     buf_printf(out, "cluster_current_epoch:%llu\r\ncluster_my_epoch:%llu\r\n", epoch, epoch);
@@ -78,6 +80,7 @@ static void write_state(struct buf *out, void *module) {
 void cmd_cluster_info(struct call *call) {
     if (!cluster_is_on(call)) return;
     struct buf text = {0};
+    buf_reserve(&text, STATE_BYTES);
     write_state(&text, call->module);
     resp_verbatim(call->reply, text.ptr, text.len, "txt");
     buf_deinit(&text);
