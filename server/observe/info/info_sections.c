@@ -298,16 +298,9 @@ static void write_keyspace(struct buf *out, void *module) {
     }
 }
 
-/* The longest chain of buckets behind one bucket, seen in any table since it was made. */
+/* The longest chain of buckets behind one bucket, seen in any table in use since it was made. */
 static void write_chain(struct buf *out, void *module) {
-    struct system *sys = module;
-    uint32_t longest = 0;
-    for (int i = 0; i < sys->keyspace->conf.databases; i++) {
-        struct database *db = sys->keyspace->databases[i];
-        for (uint32_t t = 0; db && t < db->table_count; t++)
-            if (db->tables[t].table.chain_max > longest) longest = db->tables[t].table.chain_max;
-    }
-    put_u64(out, "keyspace_chain_max", longest);
+    put_u64(out, "keyspace_chain_max", memory_recent_tables(module)->chain_max);
 }
 
 static void register_info(void *sys, struct info_registry *registry) {

@@ -9,9 +9,11 @@
 #include "server/script/scripts.h"
 #include <stdlib.h>
 
-#define MIB              ((uint64_t)1 << 20)
-#define SAMPLE_VALID_US  10000
-#define SAMPLE_DRIFT_MAX (256 * 1024) /* bytes of used_memory */
+#define MIB                ((uint64_t)1 << 20)
+#define SAMPLE_VALID_US    10000
+#define SAMPLE_DRIFT_MAX   (256 * 1024) /* bytes of used_memory */
+#define TABLES_VALID_US    1000000
+#define TABLES_DRIFT_PARTS 1000 /* a change by one such part of the keys needs a new walk */
 
 size_t memory_slots_bytes(const struct database *db) {
     return db->slots ? db->table_count * sizeof(*db->tables) + sizeof(*db->slots) : 0;
@@ -28,8 +30,31 @@ struct tables_bytes memory_tables_bytes(const struct database *db) {
         const struct table *table = &db->tables[t].table;
         bytes.buckets += table_bytes(table);
         if (table->deadlines) bytes.deadlines += deadlines_bytes(table->deadlines);
+        if (table->chain_max > bytes.chain_max) bytes.chain_max = table->chain_max;
     }
     return bytes;
+}
+
+const struct tables_sample *memory_recent_tables(struct system *sys) {
+    const struct keyspace *ks = sys->keyspace;
+    struct tables_sample *s = &sys->tables_sample;
+    int64_t now_us = io_now_us(sys->io), keys = 0, expiring = 0;
+    for (int i = 0; i < ks->databases_end; i++) {
+        if (ks->databases[i] == NULL) continue;
+        keys += (int64_t)database_count(ks->databases[i]);
+        expiring += (int64_t)database_expiring(ks->databases[i]);
+    }
+    int64_t drift = llabs(keys - s->keys) + llabs(expiring - s->expiring);
+    if (ks->conf.slotted && now_us < s->valid_until_us && drift < keys / TABLES_DRIFT_PARTS) return s;
+    *s = (struct tables_sample){
+        .valid_until_us = now_us + TABLES_VALID_US, .keys = keys, .expiring = expiring};
+    for (int i = 0; i < ks->databases_end; i++) {
+        if (ks->databases[i] == NULL) continue;
+        struct tables_bytes tables = memory_tables_bytes(ks->databases[i]);
+        s->bytes += tables.buckets + tables.deadlines;
+        if (tables.chain_max > s->chain_max) s->chain_max = tables.chain_max;
+    }
+    return s;
 }
 
 static double ratio(uint64_t a, uint64_t b) {
@@ -91,10 +116,10 @@ void memory_report(struct system *sys, struct memory_report *r) {
     r->used = (uint64_t)ks->account->used;
     r->peak = (uint64_t)ks->account->peak;
     if (sys->client_bytes) sys->client_bytes(sys->client_owner, &r->clients_normal, &r->clients_replicas);
+    r->tables = memory_recent_tables(sys)->bytes;
     for (int i = 0; i < ks->conf.databases; i++) {
         if (ks->databases[i] == NULL) continue;
-        struct tables_bytes tables = memory_tables_bytes(ks->databases[i]);
-        r->tables += tables.buckets + tables.deadlines + memory_slots_bytes(ks->databases[i]);
+        r->tables += memory_slots_bytes(ks->databases[i]);
         r->keys += database_count(ks->databases[i]);
     }
     r->overhead = r->startup + r->clients_normal + r->clients_replicas + r->backlog + r->sync_buffer +

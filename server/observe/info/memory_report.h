@@ -29,9 +29,13 @@ void memory_report(struct system *sys, struct memory_report *out);
 /* Bytes of a database's tables, of its index of deadlines, and of what it needs to find a slot's table. */
 struct tables_bytes {
     size_t buckets, deadlines;
+    uint32_t chain_max;
 };
 struct tables_bytes memory_tables_bytes(const struct database *db);
 size_t memory_slots_bytes(const struct database *db);
+
+/* With slots, the result may be a second old while the numbers of keys and deadlines are nearly the same. */
+const struct tables_sample *memory_recent_tables(struct system *sys);
 
 /* The report of MEMORY DOCTOR. */
 void memory_doctor(struct system *sys, struct buf *out);

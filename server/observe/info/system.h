@@ -33,6 +33,14 @@ struct memory_sample {
     struct mem_allocator_stats heap;
 };
 
+/* What a walk over the tables of all databases has found. */
+struct tables_sample {
+    int64_t valid_until_us;
+    int64_t keys, expiring; /* at that time */
+    uint64_t bytes;
+    uint32_t chain_max;
+};
+
 struct system {
     /* borrowed */
     const struct server_options *options;
@@ -71,6 +79,7 @@ struct system {
     struct shutdown_drain drain; /* to replicas */
     struct memory_watch memory_watch;
     struct memory_sample memory_sample;
+    struct tables_sample tables_sample;
     struct rate ops_rate, repl_input_rate, repl_output_rate;
     int64_t peak_bytes, peak_time_s; /* the peak of used_memory, and when it was first seen */
     uint64_t startup_bytes;          /* used_memory of the empty server */

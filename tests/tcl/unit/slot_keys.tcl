@@ -25,6 +25,19 @@ start_server {overrides {cluster-enabled yes save "" repl-diskless-sync-delay 0}
     own_slots 0-16383 ""
     r select 0
 
+    test "A flush frees the tables of all slots, and INFO follows at once" {
+        set empty [s used_memory_overhead]
+        r debug populate 30000
+        r debug populate 120000 "{b}" ;# more than one job of a helper frees
+        set full [s used_memory_overhead]
+        assert_morethan $full [expr {$empty + 1000000}]
+        assert_range [s keyspace_chain_max] 1 8
+        r flushall async
+        assert_lessthan [s used_memory_overhead] [expr {$full - 1000000}]
+        wait_for_condition 3000 10 {[s lazyfree_pending_objects] == 0} else { fail "keys are left to free" }
+        s lazyfreed_objects
+    } {150000}
+
     test "CLUSTERSCAN finds all keys, or those of a slot, pattern or type" {
         fill_tags 200
         r sadd set x
