@@ -22,7 +22,7 @@
 #define TAIL_KEPT        (64 * 1024)        /* an empty tail larger than that is given back */
 #define AHEAD_MAX        (64 * 1024)        /* what a client that waits can send ahead */
 #define PIPELINE_MAX     (64 * 1024 * 1024) /* the same while its replies pile up, */
-#define PIPELINE_SHARE   64                 /* and as a share of the memory */
+#define PIPELINE_SHARE   32                 /* and for all clients, as a share of the memory */
 #define STALLED_US       200000             /* see CLIENT_SENDS_AHEAD */
 
 static struct client *client_of(struct io_stream *s) {
@@ -404,7 +404,9 @@ static void end_blocking(struct client *c) {
  * limited until client_tend finds that it has stalled. */
 static bool may_finish_pipeline(const struct client *c) {
     if (c->wait != WAIT_CAPACITY || outlet_waiting(&c->out) < UNSENT_MAX) return false;
-    uint64_t limit = MIN(c->thread->conf->query_limit / 8, resources_memory_bytes() / PIPELINE_SHARE);
+    uint64_t clients = __atomic_load_n(&c->thread->crew->clients, __ATOMIC_RELAXED);
+    uint64_t limit =
+        MIN(c->thread->conf->query_limit / 8, resources_memory_bytes() / PIPELINE_SHARE / MAX(clients, 1));
     return c->tail_len - c->tail_pos < MIN(limit, PIPELINE_MAX);
 }
 

@@ -85,7 +85,7 @@ static void note_replacement(struct held *held, const struct request *r, struct 
     bool fills = r->spec->flags & COMMAND_DENYOOM &&
                  (!(r->spec->acl & ACL_STRING) || (r->spec->id == CMD_SET && argc == 3));
     if (!fills || last->whole->next != r || last->footprint.effects != EFFECT(DELETION) ||
-        last->footprint.slot < 0 || upstream_hash(key) != held->deleted_key)
+        upstream_hash(key) != held->deleted_key)
         return;
     held->alternation = held->before_last;
     last->footprint.effects = EFFECT(WRITE);
