@@ -16,7 +16,7 @@
 /* These leave time for the switch within a proxy's timeout. */
 #define ADD_WAIT_MS    2000
 #define REMOVE_WAIT_MS 3000
-/* One long wait is better than a shard that refuses writes or evicts jobs for good. */
+/* A rare long wait is better than a shard that refuses writes or evicts jobs for good. */
 #define URGENT_WAIT_MS 60000
 
 /* The record's latest change if it is about this pin, or NULL. */
@@ -107,9 +107,9 @@ static uint64_t next_rest_ms(struct queue_pin line, uint64_t wall_ms) {
 uint64_t queue_rules_wait_ms(const struct record *r, unsigned queue, const struct shard_facts *shards,
                              struct queue_pin next) {
     if (next.state == QUEUE_PIN_ADDING) return ADD_WAIT_MS;
-    bool is_repeated = next.rest_ms > REST_MS_MIN;
-    return is_repeated && is_filling(r, shards, r->owner[queue_pin_of(queue).slot]) ? URGENT_WAIT_MS
-                                                                                    : REMOVE_WAIT_MS;
+    bool is_rare = next.rest_ms >= 5 * (uint64_t)URGENT_WAIT_MS;
+    return is_rare && is_filling(r, shards, r->owner[queue_pin_of(queue).slot]) ? URGENT_WAIT_MS
+                                                                                : REMOVE_WAIT_MS;
 }
 
 bool queue_rules_next(const struct record *r, unsigned queue, const struct queue_facts *facts,

@@ -440,7 +440,7 @@ static void test_a_queue_rests_between_changes(void **state) {
 static void test_clients_wait_long_only_to_save_a_filling_shard(void **state) {
     static const struct {
         uint64_t used_mb, rest_ms, wait_ms;
-    } rows[] = {{10, 5000, 3000}, {10, 20000, 3000}, {90, 5000, 3000}, {90, 20000, 60000}};
+    } rows[] = {{10, 5000, 3000}, {10, 320000, 3000}, {90, 80000, 3000}, {90, 320000, 60000}};
     for (size_t i = 0; i < sizeof(rows) / sizeof(*rows); i++) {
         struct queue_pin removal = {QUEUE_PIN_LARGE, true, NOW_MS, rows[i].rest_ms};
         shards[record.owner[queue_pin_of(0).slot]] =
