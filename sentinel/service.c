@@ -388,7 +388,7 @@ bool service_start(struct service *s) {
         &s->options.settings, &monitored_ops, &s->bootstrap);
     peers_init(&s->peers, s->io, &s->log, &s->clients.pool, &s->options.settings, &peers_ops, s);
     recovery_init(&s->recovery, &s->monitored, &s->peers);
-    colocator_init(&s->colocator, &s->monitored);
+    colocator_init(&s->colocator, &s->monitored, &s->clients);
     s->peers.default_login.password = s->options.clients.requirepass;
     io_timer_init(&s->tick, on_tick);
     io_timer_init(&s->decision, on_decision);

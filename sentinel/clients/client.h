@@ -110,6 +110,9 @@ void client_kill(struct client *c, const struct client *running);
  * the result looks the client up by id, writes the reply and calls client_unblock. */
 void client_block(struct client *c);
 struct client *clients_find(const struct clients *cs, uint64_t id); /* NULL if it was closed */
+/* Each returns a proxy of an older release, or NULL. */
+const struct client *clients_proxy_without_pins(const struct clients *cs);
+const struct client *clients_proxy_without_queue_pins(const struct clients *cs);
 void client_unblock(struct client *c);
 void client_mark_dirty(struct client *c); /* schedules its output for clients_flush */
 void client_flush(struct client *c);

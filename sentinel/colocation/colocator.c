@@ -366,7 +366,7 @@ static bool cancel_plan(void *arg, struct record *r, struct buf *why) {
 
 static bool queues_are_due(struct colocator *c, const struct record *r) {
     if (r->owner == NULL || now_of(c) < c->queues_us) return false;
-    if (queue_keeper_is_due(&c->measurement, may_start_plan(c, r))) return true;
+    if (queue_keeper_is_due(&c->measurement, c->clients, may_start_plan(c, r))) return true;
     c->queues_us = now_of(c) + SHARDS_US;
     return false;
 }
@@ -375,7 +375,7 @@ static bool step_queues(void *arg, struct record *r, struct buf *why) {
     struct colocator *c = arg;
     c->queues_us = now_of(c) + QUEUES_REST_US;
     return r->version == c->version && r->version == record_of(c)->version &&
-           queue_keeper_step(&c->measurement, may_start_plan(c, r), r, why);
+           queue_keeper_step(&c->measurement, c->clients, may_start_plan(c, r), r, why);
 }
 
 /* --- lifecycle --- */
@@ -431,8 +431,8 @@ void colocator_tick(struct colocator *c) {
         measurement_begin(&c->measurement, &set->slots);
 }
 
-void colocator_init(struct colocator *c, struct monitored *monitored) {
-    *c = (struct colocator){.monitored = monitored};
+void colocator_init(struct colocator *c, struct monitored *monitored, const struct clients *clients) {
+    *c = (struct colocator){.monitored = monitored, .clients = clients};
     measurement_init(&c->measurement, monitored);
 }
 

@@ -8,8 +8,11 @@
 
 #define COLOCATOR_REPORTED_MAX 256
 
+struct clients;
+
 struct colocator {
-    struct monitored *monitored; /* borrowed */
+    struct monitored *monitored;   /* borrowed */
+    const struct clients *clients; /* borrowed */
     struct measurement measurement;
     struct colocation_set *reported; /* owned; sets that proxies have reported, and the record lacks */
     unsigned reported_count;
@@ -33,7 +36,7 @@ struct colocator {
     bool changing;    /* a change is queued */
 };
 
-void colocator_init(struct colocator *c, struct monitored *monitored);
+void colocator_init(struct colocator *c, struct monitored *monitored, const struct clients *clients);
 void colocator_tick(struct colocator *c);
 /* Takes the text of SENTINEL CROSSINGS (proxy/servers/map/crossings.c). Returns false if it is invalid. */
 bool colocator_report(struct colocator *c, struct slice text);

@@ -36,7 +36,8 @@ static void read_group(const struct measurement *m, const struct record_group *g
     f->bytes += bytes_scaled(memory.used + memory.cold, keys, all + KEYS_MIN);
 }
 
-static bool next_step(const struct measurement *m, bool may_move, unsigned queue, struct step *next) {
+static bool next_step(const struct measurement *m, const struct clients *clients, bool may_move,
+                      unsigned queue, struct step *next) {
     const struct record *r = controller_record(m->monitored->controller);
     struct queue_facts f = {.may_move = may_move,
                             .wall_ms = (uint64_t)io_wall_us(m->monitored->watch.io) / 1000};
@@ -48,6 +49,7 @@ static bool next_step(const struct measurement *m, bool may_move, unsigned queue
     struct shard_facts *shards = mem_alloc((r->group_count + 1) * sizeof(*shards));
     measurement_read_monitoring(m, shards);
     f.shards = shards;
+    f.has_older_proxy = clients_proxy_without_queue_pins(clients) != NULL;
     for (unsigned i = 0; i < r->group_count; i++)
         if (r->groups[i].slots) read_group(m, &r->groups[i], queue, &f);
     bool is_due = queue_rules_next(r, queue, &f, &next->line);
@@ -57,11 +59,12 @@ static bool next_step(const struct measurement *m, bool may_move, unsigned queue
 }
 
 /* Returns QUEUE_PINS if no step is due. A new change replaces the outcome of the last, so it comes second. */
-static unsigned next_queue(const struct measurement *m, bool may_move, struct step *next) {
+static unsigned next_queue(const struct measurement *m, const struct clients *clients, bool may_move,
+                           struct step *next) {
     unsigned found = QUEUE_PINS;
     for (unsigned queue = 0; queue < QUEUE_PINS; queue++) {
         struct step step;
-        if (!next_step(m, may_move, queue, &step)) continue;
+        if (!next_step(m, clients, may_move, queue, &step)) continue;
         *next = step;
         found = queue;
         if (step.line.rest_ms == 0) break;
@@ -69,13 +72,14 @@ static unsigned next_queue(const struct measurement *m, bool may_move, struct st
     return found;
 }
 
-bool queue_keeper_is_due(const struct measurement *m, bool may_move) {
-    return next_queue(m, may_move, &(struct step){0}) < QUEUE_PINS;
+bool queue_keeper_is_due(const struct measurement *m, const struct clients *clients, bool may_move) {
+    return next_queue(m, clients, may_move, &(struct step){0}) < QUEUE_PINS;
 }
 
-bool queue_keeper_step(const struct measurement *m, bool may_move, struct record *r, struct buf *why) {
+bool queue_keeper_step(const struct measurement *m, const struct clients *clients, bool may_move,
+                       struct record *r, struct buf *why) {
     struct step next = {0};
-    unsigned queue = next_queue(m, may_move, &next);
+    unsigned queue = next_queue(m, clients, may_move, &next);
     if (queue == QUEUE_PINS) return false;
     struct pin_change change = {.id = rng_next(m->monitored->rng) >> 3 << 2 | 2,
                                 .removes = next.line.state != QUEUE_PIN_ADDING,

@@ -74,7 +74,7 @@ static bool should_add(const struct record *r, unsigned queue, const struct queu
     for (unsigned i = 0; i < r->pins.count; i++)
         if (queue_pin_overlapping(&r->pins.all[i]) == queue) return false;
     return colocation_is_on(&r->colocation) && f->crossings >= CROSSINGS_MIN && !f->has_older_server &&
-           f->largest_shard_keys <= SEARCHED_KEYS_MAX && r->pins.count < PINS_MAX &&
+           !f->has_older_proxy && f->largest_shard_keys <= SEARCHED_KEYS_MAX && r->pins.count < PINS_MAX &&
            can_gather(r, f->shards, r->owner[queue_pin_of(queue).slot]);
 }
 

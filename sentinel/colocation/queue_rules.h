@@ -12,6 +12,7 @@ struct queue_facts {
     uint64_t largest_shard_keys;
     bool has_direct_client;
     bool has_older_server; /* or one that has not answered yet */
+    bool has_older_proxy;  /* its SCAN would miss the keys that move */
     bool may_move;         /* no plan, change of pins or pause is in the way */
     uint64_t wall_ms;
 };

@@ -51,16 +51,6 @@ static void on_done(void *arg, const char *why_not) {
     mem_free(order);
 }
 
-/* A proxy subscribes at every sentinel. One without pins subscribes to exactly these channels. */
-static const struct client *older_proxy(const struct clients *clients) {
-    LIST_EACH(const struct client, c, &clients->all, all) {
-        if (!(c->flags & CLIENT_CLOSED) &&
-            slice_eq(buf_slice(&c->channels), SLICE("+switch-master\0+slave\0+record\0")))
-            return c;
-    }
-    return NULL;
-}
-
 void pin_run(struct call *call) {
     struct command_context *ctx = call->owner;
     bool adds = slice_is(call->argv[2], "add"),
@@ -78,11 +68,11 @@ void pin_run(struct call *call) {
         resp_errorf(call->reply, "ERR the longest wait must be 1 to %d milliseconds", PIN_WAIT_MS_MAX);
     } else if (!pin_parse(&change.pin, call->argv[3], &why)) {
         resp_errorf(call->reply, "ERR %s", buf_cstr(&why));
-    } else if (adds && older_proxy(ctx->clients)) {
+    } else if (adds && clients_proxy_without_pins(ctx->clients)) {
         resp_errorf(call->reply,
                     "ERR a proxy runs a release without pins; upgrade it first. It is client %llu in CLIENT "
                     "LIST of this sentinel",
-                    (unsigned long long)older_proxy(ctx->clients)->id);
+                    (unsigned long long)clients_proxy_without_pins(ctx->clients)->id);
     } else {
         struct pin_order *order = mem_alloc(sizeof(*order));
         *order = (struct pin_order){.context = ctx, .client = call->client->id, .change = change};

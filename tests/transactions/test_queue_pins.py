@@ -298,7 +298,11 @@ def test_an_upgrade_and_a_rollback(deployment, latest_release):
     restart(deployment.servers[0], is_old=True)
     cross(deployment)
     assert "queue-pin" not in deployment.record().text
+    restart(deployment.proxy, is_old=True)
     restart(deployment.servers[0], is_old=False)
+    cross(deployment)
+    assert "queue-pin" not in deployment.record().text
+    restart(deployment.proxy, is_old=False)
     gather(deployment)
     for node in nodes:
         restart(node, is_old=True)

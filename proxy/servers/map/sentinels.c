@@ -316,6 +316,7 @@ static void push_conn_lost(struct backend *b) {
     if (b->upstream->push_conn == b) b->upstream->push_conn = NULL;
 }
 
+/* The list of channels also tells the sentinel what this release supports. */
 static void listen_to(struct sentinel *of) {
     struct upstream *u = of->upstream;
     if (u->push_conn) return;
@@ -324,8 +325,8 @@ static void listen_to(struct sentinel *of) {
     if (u->push_conn == NULL) return;
     backend_write_words(u->push_conn,
                         (struct slice[]){SLICE("SUBSCRIBE"), SLICE("+switch-master"), SLICE("+slave"),
-                                         SLICE("+record"), SLICE("+pins")},
-                        5);
+                                         SLICE("+record"), SLICE("+pins"), SLICE("+queue-pins")},
+                        6);
     backend_send_words(u->push_conn, request_new(u->thread, NULL, request_ignore, NULL), &SLICE("PING"), 1);
 }
 

@@ -408,7 +408,7 @@ static void test_a_queue_is_pinned_within_the_bounds(void **state) {
     struct shard_facts *other = &shards[(record.owner[queue_pin_of(0).slot] + 1) % SHARDS];
     bool *const obstacles[] = {&f.has_older_server,   &f.may_move,           &other->is_down,
                                &other->lacks_replica, &other->has_operation, &other->hides_keys,
-                               &f.has_direct_client};
+                               &f.has_direct_client,  &f.has_older_proxy};
     for (size_t i = 0; i < sizeof(obstacles) / sizeof(*obstacles); i++) {
         *obstacles[i] ^= true;
         assert_false(queue_change_ms(&f));
