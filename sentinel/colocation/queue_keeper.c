@@ -5,8 +5,6 @@
 #include "sentinel/colocation/queue_rules.h"
 #include <sys/param.h>
 
-#define KEYS_MIN 1000 /* a server's fixed memory is spread over at least so many keys */
-
 struct step {
     struct queue_pin line;
     uint64_t wait_ms;
@@ -29,11 +27,9 @@ static void read_group(const struct measurement *m, const struct record_group *g
         f->has_direct_client |= number_of(info, "queue_pin_direct", queue) != 0;
     }
     struct slice info = info_of(m, g->primary);
-    struct memory_facts memory = memory_facts_read(info);
-    uint64_t all = (uint64_t)info_text_key_count(info), keys = number_of(info, "queue_pin_keys", queue);
-    f->largest_shard_keys = MAX(f->largest_shard_keys, all);
-    f->keys += keys;
-    f->bytes += bytes_scaled(memory.used + memory.cold, keys, all + KEYS_MIN);
+    f->largest_shard_keys = MAX(f->largest_shard_keys, (uint64_t)info_text_key_count(info));
+    f->keys += number_of(info, "queue_pin_keys", queue);
+    f->bytes += number_of(info, "queue_pin_bytes", queue);
 }
 
 static bool next_step(const struct measurement *m, const struct clients *clients, bool may_move,

@@ -282,6 +282,14 @@ def test_the_pin_ends_while_its_keys_can_still_move(deployment):
     assert client.dbsize() == before + 100000
 
 
+def test_the_size_of_a_pin_is_that_of_its_own_keys(deployment):
+    gather(deployment)
+    client, group = deployment.proxy.client(), group_of(deployment, "bull:")
+    client.setrange(key_on(deployment, group), 20_000_000, "x")
+    client.mset({key: os.urandom(10_000) for key in JOBS})
+    assert deployment.primary(group).info("cluster")["queue_pin_bytes"]["bull"] == pytest.approx(len(JOBS) * 10_000, rel=0.3)
+
+
 def test_an_upgrade_and_a_rollback(deployment, latest_release):
     nodes = {node: node.program for node in (*deployment.sentinels, *deployment.servers, deployment.proxy)}
 

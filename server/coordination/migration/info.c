@@ -2,7 +2,12 @@
  * only while this server's group takes part in one. */
 #include "server/coordination/migration/migration.h"
 #include "server/keyspace/database.h"
+#include "server/value/cold_record.h"
 #include <inttypes.h>
+#include <sys/param.h>
+
+#define SAMPLED_KEYS     32
+#define SAMPLED_ELEMENTS 16
 
 static void write_move(struct buf *out, const struct migration *m, bool is_source) {
     const struct move *move = &m->parts.guard->record.move;
@@ -20,19 +25,41 @@ static void write_move(struct buf *out, const struct migration *m, bool is_sourc
                report->bytes_done, report->bytes_total);
 }
 
-static size_t count_pinned_keys(const struct keyspace *ks, const struct pin *pin) {
-    size_t count = 0;
-    for (int i = 0; pins_has(&ks->pins, pin) && i < ks->databases_end; i++)
-        if (ks->databases[i] && !database_hides(ks->databases[i], pin->slot))
-            count += ks->databases[i]->tables[pin->slot].table.count;
-    return count;
+static size_t keys_of(const struct table *t) {
+    return t->count;
+}
+
+/* Leaves out the two largest samples, because a queue has a few large indexes among its many jobs. */
+static size_t estimate_bytes(const struct table *t) {
+    size_t sum = 0, largest = 0, second = 0;
+    struct rng rng;
+    rng_seed(&rng, t->count);
+    for (int i = 0; t->count && i < SAMPLED_KEYS; i++) {
+        size_t bytes = value_memory_when_loaded(table_random(t, &rng), SAMPLED_ELEMENTS);
+        sum += bytes;
+        second = MAX(second, MIN(bytes, largest));
+        largest = MAX(largest, bytes);
+    }
+    return (sum - largest - second) / (SAMPLED_KEYS - 2) * t->count;
+}
+
+static void write_pinned(struct buf *out, const struct direct_clients *d, const char *field,
+                         size_t (*measure)(const struct table *t)) {
+    const struct keyspace *ks = d->parts->keyspace;
+    for (unsigned queue = 0; queue < QUEUE_PINS; queue++) {
+        const struct pin *pin = &d->pins[queue];
+        size_t sum = 0;
+        for (int i = 0; pins_has(&ks->pins, pin) && i < ks->databases_end; i++)
+            if (ks->databases[i] && !database_hides(ks->databases[i], pin->slot))
+                sum += measure(&ks->databases[i]->tables[pin->slot].table);
+        buf_printf(out, "%s%s=%zu", queue ? "," : field, queue_pin_item(queue), sum);
+    }
+    buf_append_str(out, "\r\n");
 }
 
 static void write_queue_pins(struct buf *out, const struct direct_clients *d) {
-    for (unsigned queue = 0; queue < QUEUE_PINS; queue++)
-        buf_printf(out, "%s%s=%zu", queue ? "," : "queue_pin_keys:", queue_pin_item(queue),
-                   count_pinned_keys(d->parts->keyspace, &d->pins[queue]));
-    buf_append_str(out, "\r\n");
+    write_pinned(out, d, "queue_pin_keys:", keys_of);
+    write_pinned(out, d, "queue_pin_bytes:", estimate_bytes);
     for (unsigned queue = 0; queue < QUEUE_PINS; queue++)
         buf_printf(out, "%s%s=%u", queue ? "," : "queue_pin_direct:", queue_pin_item(queue),
                    (unsigned)direct_clients_forbid_pin(d, queue));
