@@ -143,13 +143,16 @@ def add_latencies(result: Result, paced: dict[str, list[dict]]) -> None:
             verdicts.append(f"{title} {ratio:.2f} ({verdict})")
     result.figures["p99_worst"] = {server: statistics.quantiles([window["p99_us"] for window in windows], n=10, method="inclusive")[-1]
                                    for server, windows in paced.items()}
-    busy = sum(window["background"] for window in paced["Torc"])
-    result.notes.append(f"Torc compressed or compacted in {busy} of {len(paced['Torc'])} windows.")
+    busy = [i for i, window in enumerate(paced["Torc"]) if window["background"]]
+    result.notes.append(f"Torc compressed or compacted in {len(busy)} of {len(paced['Torc'])} windows.")
     if verdicts:
         result.notes.append(f"Its latency as a share of the better peer's (target: at most 1): {', '.join(verdicts)}.")
         best = min(peers, key=lambda peer: result.figures["p99"][peer])
-        result.notes.append(b.table(["99th percentile of", "beside", "ratio", "95% confidence interval", "verdict"],
-                                    [comparison_row(paced, server, best) for server in paced if server != best]))
+        rows = [comparison_row(paced, server, best) for server in paced if server != best]
+        if 1 < len(busy) < len(paced["Torc"]):
+            own = "Torc, only with background work"
+            rows.append(comparison_row({own: [paced["Torc"][i] for i in busy], best: [paced[best][i] for i in busy]}, own, best))
+        result.notes.append(b.table(["99th percentile of", "beside", "ratio", "95% confidence interval", "verdict"], rows))
 
 
 def medians(reports: dict[str, list[dict]], name: str, unit: float = 1) -> Figures:
