@@ -375,7 +375,7 @@ void target_say_missing_pins(struct target *t, const struct pins *pins) {
     for (const struct pin *pin = pins->all; t->shards.count > 1 && pin < pins->all + pins->count; pin++) {
         unsigned queue = queue_pin_find(pin);
         bool is_left_to_sentinels = queue < QUEUE_PINS && colocation_is_on(&t->shards.record.colocation) &&
-                                    queue_pin_read(&t->shards.record, queue).state <= QUEUE_PIN_OFF;
+                                    queue_pin_read(&t->shards.record, queue).state != QUEUE_PIN_MANUAL;
         if (pins_has(&t->shards.pins, pin) || is_left_to_sentinels) continue;
         struct buf argument = {0};
         pin_print_argument(pin, &argument);
