@@ -3,6 +3,7 @@
  *
  * An operator's change of the pin leads from any state to `manual`, which is final. */
 #include "sentinel/colocation/queue_rules.h"
+#include "common/memory/fits.h"
 #include "common/sites/sites.h"
 #include "sentinel/record/colocation_changes.h"
 #include <sys/param.h>
@@ -13,6 +14,9 @@
 #define REST_MS_MIN       5000    /* after a removal that has failed */
 #define REST_MS_MAX       3600000
 #define FAILED_REST_MS    600000
+/* A backlog goes on growing until the pin is gone, and no pin changes while a server is down. */
+#define ROOM_TO_ADD  (4 * (uint64_t)QUEUE_PIN_BYTES_MAX)
+#define ROOM_TO_KEEP (3 * (uint64_t)QUEUE_PIN_BYTES_MAX)
 /* These leave time for the switch within a proxy's timeout. */
 #define ADD_WAIT_MS    2000
 #define REMOVE_WAIT_MS 3000
@@ -50,6 +54,10 @@ static bool has_operation(const struct record *r, const struct queue_facts *f) {
     return false;
 }
 
+static bool has_room(const struct shard_facts *shards, uint16_t group, uint64_t bytes) {
+    return group != SLOT_MAP_NONE && fits(&shards[group].memory, memory_need_split(bytes, bytes), FITS_WRITE);
+}
+
 /* --- adding --- */
 
 static bool has_rested(struct queue_pin line, uint64_t wall_ms) {
@@ -60,8 +68,8 @@ static bool has_rested(struct queue_pin line, uint64_t wall_ms) {
 
 /* The keys come from all shards. */
 static bool can_gather(const struct record *r, const struct shard_facts *shards, uint16_t target) {
-    if (target == SLOT_MAP_NONE || r->groups[target].slots == SLOTS_COUNT || r->groups[target].home.only ||
-        shard_is_filling(shard_fill(&shards[target]) + FILL_MARGIN, 0))
+    if (!has_room(shards, target, ROOM_TO_ADD) || r->groups[target].slots == SLOTS_COUNT ||
+        r->groups[target].home.only || shard_is_filling(shard_fill(&shards[target]) + FILL_MARGIN, 0))
         return false;
     for (unsigned group = 0; group < r->group_count; group++)
         if (r->groups[group].slots &&
@@ -94,7 +102,9 @@ static enum queue_pin_state judge(const struct record *r, const struct pin *pin,
     if (!colocation_is_on(&r->colocation)) return QUEUE_PIN_OFF;
     if (line.is_automatic && f->has_direct_client) return QUEUE_PIN_DIRECT;
     if (line.state != QUEUE_PIN_KEPT) return line.state;
-    if (is_filling(r, f->shards, r->owner[pin->slot])) return QUEUE_PIN_FILLING;
+    uint16_t owner = r->owner[pin->slot];
+    if (is_filling(r, f->shards, owner) || !has_room(f->shards, owner, ROOM_TO_KEEP))
+        return QUEUE_PIN_FILLING;
     return f->keys > QUEUE_PIN_KEYS_MAX || f->bytes > QUEUE_PIN_BYTES_MAX ? QUEUE_PIN_LARGE : QUEUE_PIN_KEPT;
 }
 

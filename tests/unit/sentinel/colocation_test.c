@@ -437,6 +437,25 @@ static void test_a_queue_rests_between_changes(void **state) {
     assert_int_equal(queue_change_ms(&f), 16000);
 }
 
+static void test_a_pin_needs_room_for_a_backlog(void **state) {
+    static const struct {
+        uint64_t limit_mb;
+        bool is_added, is_kept;
+    } rows[] = {{32, false, false}, {380, false, false}, {500, false, true}, {520, true, true}};
+    struct queue_facts f = {shards, .crossings = 300, .may_move = true};
+    struct pin pin = queue_pin_of(0);
+    for (size_t i = 0; i < sizeof(rows) / sizeof(*rows); i++) {
+        for (unsigned group = 0; group < SHARDS; group++)
+            shards[group].memory.limit = rows[i].limit_mb * MB;
+        queue_pin_write(&record, 0, (struct queue_pin){0});
+        assert_int_equal(queue_change_ms(&f) != 0, rows[i].is_added);
+        pins_toggle(&record.pins, &pin);
+        queue_pin_write(&record, 0, (struct queue_pin){QUEUE_PIN_KEPT, .is_automatic = true});
+        assert_int_equal(!queue_rules_next(&record, 0, &f, &(struct queue_pin){0}), rows[i].is_kept);
+        pins_toggle(&record.pins, &pin);
+    }
+}
+
 static void test_clients_wait_long_only_to_save_a_filling_shard(void **state) {
     static const struct {
         uint64_t used_mb, rest_ms, wait_ms;
@@ -470,6 +489,7 @@ int main(void) {
                                        TEST(test_many_pairs_spread),
                                        TEST(test_a_queue_is_pinned_within_the_bounds),
                                        TEST(test_a_queue_rests_between_changes),
+                                       TEST(test_a_pin_needs_room_for_a_backlog),
                                        TEST(test_clients_wait_long_only_to_save_a_filling_shard),
                                        TEST(test_a_chain_of_pairs_does_not_pile_up)};
     return cmocka_run_group_tests(tests, NULL, NULL);
