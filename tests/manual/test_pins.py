@@ -9,7 +9,7 @@ def test_pin_and_unpin(sandbox):
     deployment.start(replicate=False)
     pin, unpin = page_blocks("../guides/proxy.md", "Pins")
     status = operator.run(pin).split("pins:\n")[1]
-    assert "  bull:*  slot " in status and "  db2  slot " in status
+    assert "  rsmq:*  slot " in status and "  db2  slot " in status
 
     def write_and_count():
         client = deployment.proxy.client(db=2)
