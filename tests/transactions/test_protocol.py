@@ -194,8 +194,9 @@ def test_a_participant_that_does_not_vote(sandbox):
 def test_the_coordinator_dies_before_the_commit(sandbox):
     """Its successor has no record, so the participant's inquiry is answered with ABORT."""
     shards = Shards(sandbox)
-    shards.hold_before_commit()
+    connection = shards.hold_before_commit()
     shards.c.kill()
+    connection.close()  # any earlier, the coordinator would abort the abandoned transaction
     shards.b.run("CLIENT", "UNPAUSE")
     shards.c.start()
     shards.deployment.wait_until_healthy()
