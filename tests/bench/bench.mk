@@ -7,7 +7,7 @@
 #   BENCH_THEN     what follows a run without ARGS
 
 bench: ## all performance targets, for the manual; with ARGS, tests/bench/run
-bench-applications: ## four job queues and a session store, beside Redis 8.8
+bench-applications: ## five job queues and a session store, beside Redis 8.8
 bench-commands: ## every command in each encoding, beside Redis 8.8 and Valkey 9.1
 bench-dashboards: ## long queries and exports in a full cache, through a failover
 bench-disk: ## values on disk, beside Kvrocks and memcached's extstore
