@@ -187,7 +187,8 @@ def test_a_log_stops_growing_when_a_copy_is_smaller(sandbox, rng):
 
 
 def test_the_log_holds_only_what_has_changed(sandbox, rng):
-    """The first run does not count, because statistics and buffers take memory at their first use."""
+    """The first run does not count, because statistics and buffers take memory at their first use.
+    A later run may still allocate one buffer of 16 KB."""
     shard = Shard(sandbox, rng)
     for kind, (_, _, changes) in KINDS.items():
         shard.fill(kind, 6000)
@@ -198,7 +199,7 @@ def test_the_log_holds_only_what_has_changed(sandbox, rng):
         shard.undo(texts)
         assert shard.state(kind) == before, "there is no log"
         grown, copied = shard.run(MEASURE, texts), shard.run(MEASURE, ["COPY K O REPLACE"])
-        assert grown < 24 << 10 and (copied > 32 << 10 or kind == "tdigest"), (kind, grown, copied)
+        assert grown < 40 << 10 and (copied > 56 << 10 or kind == "tdigest"), (kind, grown, copied)
 
 
 def test_the_log_of_a_trimmed_list_is_about_as_large_as_its_elements(sandbox, rng):
