@@ -115,7 +115,7 @@ const char *queue_pin_reason(enum queue_pin_state state) {
         [QUEUE_PIN_KEPT] = crossing,
         [QUEUE_PIN_OFF] = "automatic moves were turned off",
         [QUEUE_PIN_FAILED] = "the last attempt failed",
-        [QUEUE_PIN_FILLING] = "its shard was filling up",
+        [QUEUE_PIN_FILLING] = "its shard had too little free memory for a backlog",
         [QUEUE_PIN_LARGE] = "its keys are too many or too large to move quickly",
         [QUEUE_PIN_TAGGED] = "some of its keys have hash tags",
         [QUEUE_PIN_DIRECT] = "a client without a proxy would notice the pin",
