@@ -172,7 +172,8 @@ def edit_fixed_option(step, settings):
 
 
 def edit_data_files(step, settings):
-    toggle(settings["options"], step.rng.choice(["dbfilename", "dbfilename", "appendfilename", "appenddirname"]), "shop", "store")
+    option = step.rng.choice(["dbfilename", "dbfilename", "appendfilename", "appenddirname"])
+    toggle(settings["options"], option, "shop-" + option, "store-" + option)
 
 
 def edit_appendonly(step, settings):
