@@ -73,8 +73,9 @@ def test_a_proxy_that_cannot_use_one_shard_is_an_outage(sandbox, variant):
     last.execute_command("ACL", "DELUSER", "proxy")
     assert "A request through the proxy" in problems(machine)
     if variant == "plain":
+        machine.client(d.settings["ports"]["server"]).execute_command("ACL", "DELUSER", "proxy")  # or unequal users may stop it first
         done = machine.ctl("--yes", "upgrade", check=False)
-        assert done.returncode == 1 and "to shard-2 fails" in done.stdout and "All processes run" not in done.stdout, done.stdout
+        assert done.returncode == 1 and "A request through the proxy" in done.stdout and "All processes run" not in done.stdout, done.stdout
 
 
 def test_proxies_that_hang_are_an_outage(sandbox):
