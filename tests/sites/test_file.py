@@ -187,5 +187,6 @@ def test_a_stale_file_undoes_neither_a_switch_nor_a_takeover(sandbox):
     deployment[1].ctl("down")
     deployment[0].ctl("takeover", "eu", "--yes")
     deployment.up()
-    assert "since a switch or a takeover it is us" in deployment[1].ctl("apply", "--yes").stdout
+    wait_until(lambda: "since a switch or a takeover it is us" in deployment[1].ctl("apply", "--yes").stdout,
+               "the returning sentinels have the new record")
     assert placement(deployment) == ["eu us"] and deployment[1].client().get("key") == b"kept"
