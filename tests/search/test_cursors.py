@@ -255,8 +255,10 @@ def test_idle_cursors_leave_a_server_that_may_be_stopped(sandbox):
 
 def test_a_cursor_is_read_while_its_server_shuts_down(sandbox):
     deployment = start_cluster(sandbox, ("one",), members=2)
-    c, former = fill(deployment.proxy.connect()), deployment.primary("one").connect()
-    primary = deployment.hand_over("one").connect()
+    c, former, primary = fill(deployment.proxy.connect()), deployment.primary("one").connect(), deployment.replicas("one")[0].connect()
+    for direct in former, primary:
+        direct.run("CLIENT", "SETINFO", "LIB-NAME", "torc-ctl")  # a change of role closes other connections
+    deployment.hand_over("one")
     wait_until(lambda: replies(former, [LEAVING]) == [0], "the former primary serves reads")
     cursor = c.run(*EXPORT, "WITHCURSOR", "COUNT", 1)[1]
     put = ("_FT.PARTIAL", "PUT", primary.run("_FT.PARTIAL", "TAKE", cursor, "i"), *EXPORT, "WITHCURSOR")
