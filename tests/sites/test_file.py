@@ -187,6 +187,8 @@ def test_a_stale_file_undoes_neither_a_switch_nor_a_takeover(sandbox):
     deployment[1].ctl("down")
     deployment[0].ctl("takeover", "eu", "--yes")
     deployment.up()
-    wait_until(lambda: "since a switch or a takeover it is us" in deployment[1].ctl("apply", "--yes").stdout,
+    returned = ["%s:%d" % (deployment[1].host, deployment.settings["ports"]["sentinel"] + n) for n in range(3)]
+    wait_until(lambda: all("us (standby)" in deployment[1].ctl("-s", at, "status", check=False).stdout for at in returned),
                "the returning sentinels have the new record")
+    assert "since a switch or a takeover it is us" in deployment[1].ctl("apply", "--yes").stdout
     assert placement(deployment) == ["eu us"] and deployment[1].client().get("key") == b"kept"
