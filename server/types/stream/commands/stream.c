@@ -361,7 +361,7 @@ static const struct stream_option setid_options[] = {
 
 static bool has_entry_after(const struct stream *s, struct stream_id id) {
     struct stream_range later;
-    if (!stream_id_step_up(&id)) return false;
+    if (!stream_id_less(id, s->last_id) || !stream_id_step_up(&id)) return false;
     stream_range_begin(&later, s, id, STREAM_ID_MAX, false);
     return stream_range_next(&later);
 }
