@@ -2,6 +2,11 @@
 
 proc index_field {index name} { dict get [r ft.info $index] $name }
 
+proc indexed_documents {index} {
+    wait_for_condition 500 10 { ![index_field $index indexing] } else { fail "the index is still being built" }
+    index_field $index num_docs
+}
+
 proc add_documents {prefix count} {
     r eval {for i = 1, ARGV[2] do redis.call('hset', ARGV[1] .. i, 'n', i) end} 0 $prefix $count
 }
@@ -119,13 +124,13 @@ start_server {tags {search}} {
         add_documents a: 3
         r select 9
         r swapdb 1 9
-        index_field i num_docs
+        indexed_documents i
     } 3
 
     test "FT.ALTER applies to existing documents" {
         r hset a:1 m word
         r ft.alter i schema add m numeric
-        list [index_field i num_docs] [dict get [index_field i {Index Errors}] {last indexing error key}]
+        list [indexed_documents i] [dict get [index_field i {Index Errors}] {last indexing error key}]
     } {2 a:1}
 
     foreach {options command left} {
