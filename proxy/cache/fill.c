@@ -7,7 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "proxy/clients/deferred.h"
-#include "proxy/clients/routing/redirect.h"
+#include "proxy/ordering/redirect.h"
 
 #define TTL_MISSING (-2)
 #define TTL_MAX_MS  86400000 /* longer than any hot-key-max-age */

@@ -18,7 +18,7 @@
 #include "common/net/outlet.h"
 #include "common/resp/resp_parser.h"
 #include "proxy/clients/call_stats.h"
-#include "proxy/clients/order.h"
+#include "proxy/clients/flight.h"
 #include "proxy/core/request.h"
 #include "proxy/servers/servers.h"
 
@@ -47,7 +47,7 @@ enum client_flags {
     CLIENT_GONE = 1 << 26,         /* its connection has failed: its input is still run, its output dropped */
     CLIENT_DETOURS = 1 << 28,      /* has left a shared connection, until its queue is empty (detour.h) */
     CLIENT_REDIRECTS = 1 << 29,    /* has sent CLIENT CAPA redirect; only filters look at it */
-    CLIENT_WORKER = 1 << 30,       /* has taken or recorded a job (routing/recovery.h) */
+    CLIENT_WORKER = 1 << 30,       /* has taken or recorded a job (ordering/recovery.h) */
     CLIENT_SENDS_AHEAD = 1u << 31, /* does not read, perhaps until it has sent a whole pipeline */
 };
 
@@ -57,8 +57,8 @@ enum client_wait {
     WAIT_CAPACITY, /* until it is below the limits on requests and bytes in flight */
     WAIT_ORDER,    /* until its queue is empty (order.h) */
     /* The others are pauses, which last until client_resume. */
-    WAIT_OVERDUE,   /* routing/overdue.h */
-    WAIT_ABANDONED, /* commands/abandoned.h */
+    WAIT_OVERDUE,   /* ordering/overdue.h */
+    WAIT_ABANDONED, /* ordering/admission/abandoned.h */
     WAIT_REPAIR,    /* of a pool's copies */
     WAIT_REGIONAL,  /* regional/admission.c */
     /* From here on, a client that closes loses its input, as in Redis. */
@@ -162,7 +162,7 @@ struct clients {
     bool is_open;                           /* new clients are the default user and need no password */
     void *above;                            /* the thread's struct commands, for the hooks */
     int64_t watched_scripts_cross_until_us; /* transaction.c's */
-    struct map script_proofs;               /* the cache of routing/script_traits.h */
+    struct map script_proofs;               /* the cache of ordering/script_traits.h */
     struct hot_keys across_prefixes;        /* key prefixes of the requests across shards (across.c) */
 };
 
@@ -207,7 +207,7 @@ struct client {
     struct io_timer late_flush; /* with CLIENT_GATHERS: set while replies wait for the others */
     int64_t unread_us;          /* since when its output is over the soft limit; 0: it is not */
     const struct command_spec *last_command;
-    uint64_t extended_serial; /* of the request that waits without a limit (routing/outage.h) */
+    uint64_t extended_serial; /* of the request that waits without a limit (ordering/outage.h) */
     bool awaits_jobs;         /* a worker that has sent a blocking pop, or has recorded a job */
     bool declares_queues;     /* it may be a Celery worker that reconnects */
     bool is_admitted;         /* that command has passed the proxy's checks, and was not queued */

@@ -6,7 +6,7 @@
  *                                                   ├─ local       ─► local_run
  *                                                   └─ refused     ─► an error that says so
  *
- * Before it is routed, a command may have to wait for earlier ones (clients/order.h).
+ * Before it is routed, a command may have to wait for earlier ones (ordering/order.h).
  *
  * A multibulk request is forwarded as the bytes that came; an inline one is written anew. The commonest case,
  * one key at a fixed place for a server that is up, allocates nothing. */
@@ -27,22 +27,14 @@
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
 #include "proxy/clients/pubsub/subscriptions.h"
-#include "proxy/clients/routing/detour.h"
-#include "proxy/clients/routing/fresh_reads.h"
-#include "proxy/clients/routing/held.h"
-#include "proxy/clients/routing/overdue.h"
-#include "proxy/clients/routing/probe.h"
 #include "proxy/clients/routing/reads.h"
-#include "proxy/clients/routing/recovery.h"
-#include "proxy/clients/routing/redirect.h"
-#include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/routing/use_reports.h"
 #include "proxy/clients/tracking/tracking.h"
 #include "proxy/clients/transactions/across.h"
 #include "proxy/clients/transactions/batch.h"
 #include "proxy/clients/transactions/transaction.h"
-#include "proxy/commands/abandoned.h"
 #include "proxy/commands/core/commands.h"
+#include "proxy/commands/core/places.h"
 #include "proxy/commands/enqueue.h"
 #include "proxy/commands/fanout/all_slots.h"
 #include "proxy/commands/fanout/backup.h"
@@ -54,14 +46,22 @@
 #include "proxy/commands/fanout/scan.h"
 #include "proxy/commands/fanout/series.h"
 #include "proxy/commands/fanout/swap.h"
-#include "proxy/commands/footprint.h"
 #include "proxy/commands/local/acl_command.h"
 #include "proxy/commands/local/config.h"
 #include "proxy/commands/local/himport_command.h"
 #include "proxy/commands/local/local.h"
-#include "proxy/commands/places.h"
 #include "proxy/commands/search/route.h"
 #include "proxy/commands/stats/heat.h"
+#include "proxy/ordering/admission/abandoned.h"
+#include "proxy/ordering/admission/footprint.h"
+#include "proxy/ordering/detour.h"
+#include "proxy/ordering/fresh_reads.h"
+#include "proxy/ordering/held.h"
+#include "proxy/ordering/overdue.h"
+#include "proxy/ordering/probe.h"
+#include "proxy/ordering/recovery.h"
+#include "proxy/ordering/redirect.h"
+#include "proxy/ordering/scripts.h"
 #include "proxy/regional/regional.h"
 #include "proxy/users/access.h"
 #include <stdio.h>

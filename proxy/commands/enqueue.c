@@ -6,7 +6,6 @@
 #include "commands/command_ids.h"
 #include "common/commands/databases.h"
 #include "common/commands/key_search.h"
-#include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/transactions/transaction.h"
 #include "proxy/commands/fanout/gather.h"
 #include "proxy/commands/fanout/publish.h"
@@ -14,6 +13,7 @@
 #include "proxy/commands/local/himport_command.h"
 #include "proxy/commands/search/route.h"
 #include "proxy/commands/stats/info.h"
+#include "proxy/ordering/scripts.h"
 #include "proxy/servers/backend.h"
 
 static bool is_routed_by_keys(const struct command_spec *spec) {

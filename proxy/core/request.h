@@ -42,7 +42,7 @@ enum request_flags {
     REQUEST_RUNS_ALONE = 1 << 12,      /* it is first in its client's queue, and later commands wait for it */
     REQUEST_NEEDS_SHARE = 1 << 13,     /* a script, or it spans slots: see servers/backend_handshake.c */
     REQUEST_RUNS_SCRIPT = 1 << 14,     /* subject to require-script-checks; comes with REQUEST_NEEDS_SHARE */
-    REQUEST_PROTECTED = 1 << 15, /* a worker's, which outlasts a failover (clients/routing/recovery.h) */
+    REQUEST_PROTECTED = 1 << 15,       /* a worker's, which outlasts a failover (ordering/recovery.h) */
 };
 
 struct request;
@@ -67,7 +67,7 @@ struct request {
     uint8_t redirects;
     bool spans : 1;         /* its keys are in several slots */
     bool may_have_run : 1;  /* its error may be a script's own (servers/script_errors.h), so it is final */
-    bool fails_at_halt : 1; /* its owner resends it (clients/routing/halts.h) */
+    bool fails_at_halt : 1; /* its owner resends it (ordering/halts.h) */
     bool skips_heat : 1;    /* its owner counts the traffic of its slots */
     /* Its reply is collected, and reaches the client without these. */
     uint8_t misread_fields : ADDED_FIELD_BITS;

@@ -6,8 +6,8 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "proxy/clients/monitor.h"
-#include "proxy/clients/routing/fresh_reads.h"
 #include "proxy/clients/transactions/transaction.h"
+#include "proxy/ordering/fresh_reads.h"
 #include "proxy/regional/regional_int.h"
 #include "proxy/users/access.h"
 

@@ -10,7 +10,7 @@
  * knows the sender's number. Connections are never touched under the table's lock, because they call back. */
 #include "proxy/regional/settler.h"
 #include "common/base/mem.h"
-#include "proxy/clients/routing/redirect.h"
+#include "proxy/ordering/redirect.h"
 #include "proxy/regional/batch.h"
 #include <stdio.h>
 

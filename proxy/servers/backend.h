@@ -7,7 +7,7 @@
  *
  * If the server rejects a database or a protocol in the handshake, only the requests that needed it fail.
  * When a connection breaks, writes that were sent may have been executed, so they fail unless a receipt
- * tells their outcome (clients/routing/recovery.h). Until the next connection attempt is due, new requests
+ * tells their outcome (ordering/recovery.h). Until the next connection attempt is due, new requests
  * fail at once. */
 #ifndef TORC_PROXY_BACKEND_H
 #define TORC_PROXY_BACKEND_H

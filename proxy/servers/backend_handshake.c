@@ -160,7 +160,7 @@ void backend_send_name(struct backend *b, struct request *r, enum verb verb, con
 }
 
 /* Each attempt gets a new number, which is also the time at which it was given. The name counts as a part of
- * `r`, so that a halt never puts it before another request (clients/routing/halts.c). */
+ * `r`, so that a halt never puts it before another request (ordering/halts.c). */
 static void give_name(struct backend *b, struct request *r) {
     const struct upstream *u = b->upstream;
     struct thread *t = u->thread;

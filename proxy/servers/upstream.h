@@ -24,7 +24,7 @@ struct request;
 /* The backend.conns_id of the connections that have sent CLIENT NO-TOUCH ON, for the clients that have. */
 #define CONNS_NO_TOUCH ((1ull << CONNS_SIDE_SHIFT) - 1)
 
-/* The top bits of a conns_id choose a side connection (clients/routing/detour.h). There are several, so that
+/* The top bits of a conns_id choose a side connection (ordering/detour.h). There are several, so that
  * a lock seldom delays a request that has left for another reason. */
 #define CONNS_SIDE_SHIFT 56
 #define CONNS_SIDES      31
@@ -81,7 +81,7 @@ struct upstream_progress {
     struct position latest;  /* what it told last (positions.c) */
     unsigned questions;      /* that it has not answered yet */
     int64_t silent_until_us; /* it does not know the question, and is not asked again before this time */
-    unsigned misses; /* reads in a row for which it had not caught up (clients/routing/fresh_reads.c) */
+    unsigned misses;         /* reads in a row for which it had not caught up (ordering/fresh_reads.c) */
     int64_t spared_until_us; /* until then it gets only reads for which it is known to have */
     bool is_stalled;         /* it left reads unanswered, and has not told a position since */
     /* replica_lag.c */

@@ -5,7 +5,7 @@
  *
  * A request that must be sent again, or would wait long, gets a push in place of its reply. The requests
  * behind it are skipped without a reply until the proxy resumes. So none of them overtakes it, and the proxy
- * knows at once that none has run (proxy/clients/routing/detour.h). No script can produce that push. */
+ * knows at once that none has run (proxy/ordering/detour.h). No script can produce that push. */
 #ifndef TORC_EXEC_HALT_H
 #define TORC_EXEC_HALT_H
 

@@ -5,7 +5,7 @@
 #include "proxy/clients/blocking/awaited_keys.h"
 #include "common/base/map.h"
 #include "common/base/mem.h"
-#include "proxy/clients/routing/redirect.h"
+#include "proxy/ordering/redirect.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 
 #define RETRY_US      50000   /* after a check has failed */

@@ -6,8 +6,8 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/resp/resp_reply.h"
-#include "proxy/clients/routing/redirect.h"
 #include "proxy/core/retry.h"
+#include "proxy/ordering/redirect.h"
 #include "proxy/servers/backend.h"
 
 #define TRIES_MAX 100 /* about six seconds */

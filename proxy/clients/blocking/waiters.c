@@ -7,11 +7,11 @@
 #include "proxy/clients/blocking/requeue.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/private.h"
-#include "proxy/clients/routing/blocked.h"
-#include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/transactions/across.h"
 #include "proxy/clients/transactions/tally.h"
 #include "proxy/core/retry.h"
+#include "proxy/ordering/blocked.h"
+#include "proxy/ordering/redirect.h"
 
 struct waiter {
     struct clients *clients;

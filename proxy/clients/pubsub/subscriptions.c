@@ -31,8 +31,8 @@
 #include "proxy/clients/celery.h"
 #include "proxy/clients/pubsub/subscriber_counts.h"
 #include "proxy/clients/pubsub/subscriptions_int.h"
-#include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/tracking/tracking.h"
+#include "proxy/ordering/redirect.h"
 #include "proxy/servers/backend.h"
 
 #define SETTLE_US    10000   /* by then, what a sharded channel's last server has sent has been read */

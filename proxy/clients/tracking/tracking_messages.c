@@ -5,8 +5,8 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "proxy/clients/clients.h"
-#include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/tracking/tracking_int.h"
+#include "proxy/ordering/redirect.h"
 
 #define MAILBOX_PREFIX "__torc__:invalidate:"
 

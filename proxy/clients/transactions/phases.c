@@ -2,7 +2,7 @@
  * those that must run before the transaction. */
 #include "proxy/clients/transactions/phases.h"
 #include "common/commands/key_search.h"
-#include "proxy/clients/routing/scripts.h"
+#include "proxy/ordering/scripts.h"
 
 enum { READS = 1, WRITES = 2, RUNS_SCRIPT = 4, WATCHES = 8 };
 

@@ -12,6 +12,7 @@
 #include "common/commands/across.h"
 #include "proxy/clients/client.h"
 #include "proxy/clients/transactions/phases.h"
+#include "proxy/ordering/order.h"
 
 /* True: between MULTI and EXEC, so commands are queued. */
 bool transaction_queues(const struct client *c);
@@ -50,7 +51,7 @@ struct fieldsets **transaction_fieldsets(struct client *c);
 void transaction_spoil(struct client *c);
 
 /* The five commands. `places` are those of WATCH's keys. With a footprint in `held`, EXEC is held
- * (routing/held.h). */
+ * (ordering/held.h). */
 void transaction_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
                      struct places places, const struct footprint *held);
 /* Whether EXEC has one slot, and takes a shared connection. */

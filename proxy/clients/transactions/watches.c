@@ -7,8 +7,8 @@
 #include "common/base/mem.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/private.h"
-#include "proxy/clients/routing/redirect.h"
 #include "proxy/core/retry.h"
+#include "proxy/ordering/redirect.h"
 
 #define FEW_KEYS 16 /* duplicates among the first ones are not looked for */
 

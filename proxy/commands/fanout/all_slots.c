@@ -21,8 +21,8 @@
 #include "common/resp/resp_reply.h"
 #include "common/slots/slot_digest.h"
 #include "common/timeseries/latest.h"
-#include "proxy/clients/routing/halts.h"
 #include "proxy/commands/fanout/pool_series.h"
+#include "proxy/ordering/halts.h"
 
 #define SLOTS_DIFFER                                                                                         \
     SLICE("-TRYAGAIN the servers and the proxy disagree about the owners of some slots, so the command did " \

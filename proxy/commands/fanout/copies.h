@@ -3,6 +3,7 @@
 #define TORC_PROXY_COPIES_H
 
 #include "proxy/commands/core/commands.h"
+#include "proxy/ordering/order.h"
 
 /* Sends a command to the copies of the place. False: any copy will do, and the caller sends it. */
 bool copies_take(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,

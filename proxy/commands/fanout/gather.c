@@ -6,10 +6,10 @@
 #include "common/base/panic.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/private.h"
-#include "proxy/clients/routing/redirect.h"
-#include "proxy/clients/routing/scripts.h"
 #include "proxy/commands/fanout/copy_request.h"
 #include "proxy/commands/fanout/gather_int.h"
+#include "proxy/ordering/redirect.h"
+#include "proxy/ordering/scripts.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 
 #define CHARGED_PART_MIN 4096

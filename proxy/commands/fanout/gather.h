@@ -10,6 +10,7 @@
 
 #include "proxy/clients/client.h"
 #include "proxy/commands/fanout/merge.h"
+#include "proxy/ordering/order.h"
 
 /* The working memory of a round's replies. Their size is known only when they arrive. If they would have to
  * wait then, they are dropped and only measured, and the owner repeats the round. Leaving them unread would
@@ -50,7 +51,7 @@ struct split_keys {
 
 /* Both queue a request of the client. `places[i]` is the place of the i-th key (router.h); they are of
  * several groups; `cost` as in client_queue. With a footprint in `held`, the request is held
- * (routing/held.h). */
+ * (ordering/held.h). */
 void gather_split(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
                   const uint32_t *places, struct split_keys keys, size_t cost, const struct footprint *held);
 void gather_all_shards(struct client *c, const struct command_spec *spec, struct slice text,

@@ -2,21 +2,21 @@
  * never has two owners.
  *
  * In a deployment that would make nearly every key of an MGET a request of its own, so MGET is split by
- * shard. Such a part spans slots, and its server halts at it if they have moved (clients/routing/detour.h):
+ * shard. Such a part spans slots, and its server halts at it if they have moved (ordering/detour.h):
  *
  *      MGET a c ─► halt ─► detour ─► MOVED or CROSSSLOT ─┬─► MGET a ─┬─► the reply of the part
  *                                                        └─► MGET c ─┘ */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "proxy/clients/routing/detour.h"
-#include "proxy/clients/routing/fresh_reads.h"
-#include "proxy/clients/routing/held.h"
-#include "proxy/clients/routing/probe.h"
 #include "proxy/clients/routing/reads.h"
-#include "proxy/clients/routing/redirect.h"
 #include "proxy/commands/fanout/copy_request.h"
 #include "proxy/commands/fanout/gather_int.h"
+#include "proxy/ordering/detour.h"
+#include "proxy/ordering/fresh_reads.h"
+#include "proxy/ordering/held.h"
+#include "proxy/ordering/probe.h"
+#include "proxy/ordering/redirect.h"
 #include <stdlib.h>
 
 #define FEW_KEYS          32

@@ -1,9 +1,9 @@
 /* See proxy.h. */
 #include "tests/sim/failover/proxy.h"
 #include "proxy/clients/blocking/waiters.h"
-#include "proxy/clients/routing/fresh_reads.h"
 #include "proxy/clients/transactions/across.h"
 #include "proxy/core/watermarks.h"
+#include "proxy/ordering/fresh_reads.h"
 #include "proxy/servers/identity.h"
 #include "tests/sim/failover/planted.h"
 #include "tests/sim/failover/planted_reads.h"

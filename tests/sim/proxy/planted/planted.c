@@ -1,7 +1,7 @@
 /* See planted.h. Each function is the proxy's, and what is planted in it. */
 #include "tests/sim/proxy/planted/planted.h"
 #include "proxy/clients/private.h"
-#include "proxy/clients/routing/probe.h"
+#include "proxy/ordering/probe.h"
 #include "proxy/worker.h"
 
 enum plant planted;

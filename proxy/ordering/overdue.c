@@ -1,8 +1,8 @@
 /* See overdue.h. A waiting client polls, so that the path of replies has no work for this rare case. */
-#include "proxy/clients/routing/overdue.h"
+#include "proxy/ordering/overdue.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "proxy/clients/routing/scripts.h"
+#include "proxy/ordering/scripts.h"
 #include "proxy/servers/backend.h"
 
 #define POLL_US 20000

@@ -13,6 +13,7 @@
 #define TORC_PROXY_HELD_H
 
 #include "proxy/clients/client.h"
+#include "proxy/ordering/order.h"
 
 /* Of the effects that a request overlaps, those for which it can wait here. */
 uint64_t held_awaits(const struct footprint *f);

@@ -1,7 +1,7 @@
 /* Only the server knows what `$` meant. So before it redirects a waiting XREAD or TS.READ, it pushes the
  * command with explicit ids, and the backend keeps that push. Other servers push nothing, and the original is
  * used. */
-#include "proxy/clients/routing/blocked.h"
+#include "proxy/ordering/blocked.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"

@@ -1,8 +1,8 @@
 /* See outage.h. */
-#include "proxy/clients/routing/outage.h"
+#include "proxy/ordering/outage.h"
 #include "proxy/clients/celery.h"
-#include "proxy/clients/routing/recovery.h"
 #include "proxy/core/retry.h"
+#include "proxy/ordering/recovery.h"
 
 bool outage_affects(struct servers *s, uint32_t place) {
     const struct upstream *u = servers_owner(s, place);

@@ -1,5 +1,5 @@
 /* See order.h. Footprints are summed and not kept, so the rule costs the same for any length of queue. */
-#include "proxy/clients/order.h"
+#include "proxy/ordering/order.h"
 #include "common/base/panic.h"
 
 #define EFFECTS_WITH_LANES (EFFECT(MESSAGE) - 1)

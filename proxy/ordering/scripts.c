@@ -1,10 +1,10 @@
 /* A search starts when EVALSHA gets NOSCRIPT, at most once per request. It collects the replies to SCRIPT
  * SHOW, loads the first body found, and resumes the parked request whether or not that succeeded. */
-#include "proxy/clients/routing/scripts.h"
+#include "proxy/ordering/scripts.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/sha1.h"
-#include "proxy/clients/routing/redirect.h"
+#include "proxy/ordering/redirect.h"
 
 struct search {
     struct thread *thread;

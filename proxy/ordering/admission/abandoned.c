@@ -1,10 +1,10 @@
 /* See abandoned.h. A waiting client polls, so that the path of replies has no work for this rare case. */
-#include "proxy/commands/abandoned.h"
+#include "proxy/ordering/admission/abandoned.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "proxy/clients/transactions/transaction.h"
 #include "proxy/commands/core/commands.h"
-#include "proxy/commands/places.h"
+#include "proxy/commands/core/places.h"
 #include "proxy/servers/backend.h"
 #include <pthread.h>
 

@@ -2,17 +2,17 @@
  * at once for the first few redirects, then with backoff (retry.c). A request that has to wait is parked
  * with a copy of its bytes. Requests on private connections take no part in probing: their client has
  * nothing queued behind them, and they may block forever. */
-#include "proxy/clients/routing/redirect.h"
+#include "proxy/ordering/redirect.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/commands/across.h"
 #include "proxy/clients/private.h"
-#include "proxy/clients/routing/blocked.h"
-#include "proxy/clients/routing/detour.h"
-#include "proxy/clients/routing/outage.h"
-#include "proxy/clients/routing/probe.h"
 #include "proxy/clients/routing/reads.h"
-#include "proxy/clients/routing/recovery.h"
+#include "proxy/ordering/blocked.h"
+#include "proxy/ordering/detour.h"
+#include "proxy/ordering/outage.h"
+#include "proxy/ordering/probe.h"
+#include "proxy/ordering/recovery.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 #include <stdio.h>
 

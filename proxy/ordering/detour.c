@@ -1,6 +1,6 @@
 /* client.detoured holds the waits in the order of the client's queue. A wait depends only on older requests,
  * as does one for a probe, so there is no deadlock. */
-#include "proxy/clients/routing/detour.h"
+#include "proxy/ordering/detour.h"
 #include "common/commands/across.h"
 #include "common/commands/keys.h"
 #include "proxy/servers/backend.h"

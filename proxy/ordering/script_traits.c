@@ -1,5 +1,5 @@
 /* See script_traits.h. Libraries have no digest, so their name in the cache is the current second. */
-#include "proxy/clients/routing/script_traits.h"
+#include "proxy/ordering/script_traits.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/commands/declared_keys.h"

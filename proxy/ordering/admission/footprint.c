@@ -11,16 +11,16 @@
  *      PUBLISH                       messages that were sent from another database
  *
  * A script need not wait for earlier reads, because it goes across shards only after their replies. */
-#include "proxy/commands/footprint.h"
+#include "proxy/ordering/admission/footprint.h"
 #include "commands/command_ids.h"
 #include "common/base/num.h"
 #include "common/commands/across.h"
 #include "common/commands/keys.h"
 #include "proxy/clients/pubsub/subscriptions.h"
-#include "proxy/clients/routing/script_traits.h"
-#include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/transactions/transaction.h"
 #include "proxy/commands/fanout/copies.h"
+#include "proxy/ordering/script_traits.h"
+#include "proxy/ordering/scripts.h"
 
 static bool reaches_other_shards(const struct client *c) {
     return topology_is_deployment(c->servers->map) && topology_shards(c->servers->map) > 1;

@@ -7,12 +7,12 @@
  * - All reads of a shard in one flight go to the same server.
  * - Other commands wait for the reads at replicas, and reads behind other commands go to the primary.
  * - Once a read is diverted, all later ones of the flight are too, and new commands wait. */
-#include "proxy/clients/routing/fresh_reads.h"
+#include "proxy/ordering/fresh_reads.h"
 #include "common/base/mem.h"
-#include "proxy/clients/routing/detour.h"
 #include "proxy/clients/routing/reads.h"
-#include "proxy/clients/routing/redirect.h"
 #include "proxy/core/watermarks.h"
+#include "proxy/ordering/detour.h"
+#include "proxy/ordering/redirect.h"
 #include "proxy/servers/positions.h"
 #include "proxy/servers/replica_lag.h"
 #include "proxy/servers/tracking/tracking_conns.h"

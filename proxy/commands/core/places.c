@@ -1,6 +1,6 @@
 /* The keys come from the command's declaration. The patterns of SORT stand for further keys, which no
  * declaration can find. */
-#include "proxy/commands/places.h"
+#include "proxy/commands/core/places.h"
 #include "proxy/clients/pubsub/subscriptions.h"
 #include "proxy/clients/transactions/transaction.h"
 #include "proxy/commands/core/commands.h"

@@ -1,13 +1,13 @@
 /* See held.h. In each turn with replies, the rule of order.h is applied again to what is still unanswered. */
-#include "proxy/clients/routing/held.h"
+#include "proxy/ordering/held.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "proxy/clients/deferred.h"
-#include "proxy/clients/routing/overdue.h"
-#include "proxy/clients/routing/probe.h"
 #include "proxy/clients/routing/reads.h"
-#include "proxy/clients/routing/redirect.h"
-#include "proxy/clients/routing/scripts.h"
+#include "proxy/ordering/overdue.h"
+#include "proxy/ordering/probe.h"
+#include "proxy/ordering/redirect.h"
+#include "proxy/ordering/scripts.h"
 
 #define ALTERNATIONS_MAX 8
 #define FEW_SIGNALS      4  /* each may cost a round trip */

@@ -2,9 +2,9 @@
  * or, if it has no client, the others of its slot that have none. Such are the proxy's own requests, as for
  * the hot-key cache, and those of closed clients. No queue orders them, so they go to a side connection at
  * once. */
-#include "proxy/clients/routing/halts.h"
-#include "proxy/clients/routing/detour.h"
-#include "proxy/clients/routing/redirect.h"
+#include "proxy/ordering/halts.h"
+#include "proxy/ordering/detour.h"
+#include "proxy/ordering/redirect.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 
 #define HALTED_ERROR "TRYAGAIN the server has halted the connection. Nothing was executed"

@@ -1,10 +1,11 @@
-/* What a command may touch besides the keys that it names, for the rule of clients/order.h. */
+/* What a command may touch besides the keys that it names, for the rule of ordering/order.h. */
 #ifndef TORC_PROXY_FOOTPRINT_H
 #define TORC_PROXY_FOOTPRINT_H
 
 #include "common/commands/across.h"
 #include "common/commands/keys.h"
 #include "proxy/clients/client.h"
+#include "proxy/ordering/order.h"
 
 #define FOOTPRINT_UNUSUAL (ACL_TIMESERIES | ACL_KEYSPACE | ACL_SCRIPTING | ACL_TRANSACTION | ACL_PUBSUB)
 

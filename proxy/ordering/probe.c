@@ -1,7 +1,7 @@
 /* clients.probes maps each slot whose owner is in doubt to its probe and the requests that wait for it. A
  * successful probe proposes the new owner to the publisher, and the waiting requests resume once all
  * threads have the new map. */
-#include "proxy/clients/routing/probe.h"
+#include "proxy/ordering/probe.h"
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"

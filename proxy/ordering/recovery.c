@@ -1,7 +1,7 @@
 /* An inquiry goes to the shard that got the request, wherever its keys are by now. It is repeated with
  * backoff (retry.c) until a primary answers, for at most request-timeout. The answer waits for replicas, so
  * it takes a side connection and not the one that all clients share. */
-#include "proxy/clients/routing/recovery.h"
+#include "proxy/ordering/recovery.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
