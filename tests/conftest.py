@@ -158,8 +158,14 @@ def released():
 
 @pytest.fixture(scope="session")
 def latest_release():
-    """The same for release 0.4.0, with whose replies the tests compare."""
+    """The same for release 0.5.0, with whose replies the tests compare. Its programs report the version 0.4.0."""
     return release_or_skip(releases.LATEST_RELEASE, "TORC_LATEST_RELEASE", "utils/build-released --latest")
+
+
+@pytest.fixture(scope="session")
+def fourth_release():
+    """The same for release 0.4.0, which has no automatic pins, no shared disk, and no append-only file by default."""
+    return release_or_skip(releases.FOURTH_RELEASE, "TORC_FOURTH_RELEASE", "utils/build-released --fourth")
 
 
 @pytest.fixture(scope="session")

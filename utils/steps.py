@@ -102,7 +102,8 @@ NO_PLANTS = "TORC_TEST_SKIP=*planted*"  # planted bugs test the checkers, so the
 
 # The build step behind each fixture of tests/conftest.py that needs one.
 FIXTURE_NEEDS = {"peer|redis7|redis8|redis8_with|valkey|redisvl_python": PEERS, "npm_packages": NPM, "released": RELEASED,
-                 "latest_release": ("build-latest-release",), "npm_applications": ("build-npm-applications",)}
+                 "latest_release": ("build-latest-release",), "fourth_release": ("build-fourth-release",),
+                 "npm_applications": ("build-npm-applications",)}
 # Steps of pytest_files(), by the beginning of their names.
 BUSY_FILES = ("matrix", "laws", "applications", "compression", "differential", "memory", "proxy-messages", "scaling-grow", "view-browser",
               "manual-website", "monitoring-alerts", "disk-paths", "disk-large_requests", "disk-working_memory", "beside",
@@ -156,6 +157,7 @@ BUILD_RELEASE = build("release", "release", "programs build/release/differential
 FUZZ_OBJECTS = " ".join("build/fuzz/obj/%so" % path[:-1] for path in sorted(glob.glob("tests/fuzz/*.c", root_dir=ROOT)))
 BUILD_RELEASED = computes("build-released", "utils/build-released", timeout_s=HOUR, cores=CORES)
 BUILD_LATEST_RELEASE = computes("build-latest-release", "utils/build-released --latest", timeout_s=HOUR, cores=CORES)
+BUILD_FOURTH_RELEASE = computes("build-fourth-release", "utils/build-released --fourth", timeout_s=HOUR, cores=CORES)
 BUILD_NPM = Step("build-npm", Kind.WAITS, 600, "tests/interop/run --install")
 BUILD_PEERS = Step("build-peers", Kind.WAITS, 600, "deps/peers")
 
@@ -221,6 +223,7 @@ TEST_FULL = seeded(SEED, [
     BUILD_RELEASE,
     BUILD_RELEASED,
     BUILD_LATEST_RELEASE,
+    BUILD_FOURTH_RELEASE,
     build("asan", "asan", "programs"),
     BUILD_UNITS,
     BUILD_SIMS,
@@ -274,13 +277,15 @@ SOAK = [
     BUILD_PEERS,
     BUILD_RELEASED,
     BUILD_LATEST_RELEASE,
+    BUILD_FOURTH_RELEASE,
     computes("build-first-release", "utils/build-released --first", timeout_s=HOUR, cores=CORES),
     computes("build-second-release", "utils/build-released --second", timeout_s=HOUR, cores=CORES),
     BUILD_PROGRAMS,
     build("asan", "asan", "unit-programs sim-programs programs"),
     BUILD_SIMS,
     alone("marked", "pytest-3 tests -m soak --ignore tests/laws --ignore tests/levels --ignore tests/package",
-          RELEASE + PEERS + RELEASED + ("build-first-release", "build-second-release", "build-latest-release"), 3 * HOUR),
+          RELEASE + PEERS + RELEASED + ("build-first-release", "build-second-release", "build-fourth-release", "build-latest-release"),
+          3 * HOUR),
     *(replace(step, name="release-" + step.name, command=step.command.replace("build/debug", "build/release"),
               needs=RELEASE + NPM + PEERS) for step in pytest_files()
       if PROGRAMS[0] in step.needs and not step.name.startswith(("matrix", "laws", "levels"))),

@@ -64,7 +64,7 @@ def test_the_default_outlives_the_sentinels_folders(sandbox):
     assert "Ready" in machine.up() and has_aof(machine)
 
 
-@pytest.mark.parametrize("creator", ["this", "latest_release", "released"])
+@pytest.mark.parametrize("creator", ["this", "fourth_release", "released"])
 def test_later_machines_and_lost_folders_follow_the_creation(sandbox, request, creator):
     current, is_new = sandbox.build, creator == "this"
     sandbox.build = current if is_new else request.getfixturevalue(creator)
@@ -86,7 +86,7 @@ def test_later_machines_and_lost_folders_follow_the_creation(sandbox, request, c
     assert NOTICE not in apply(deployment, options={"appendonly": "yes"}) and has_aof(first) and has_aof(second)
 
 
-@pytest.mark.parametrize("release", ["latest_release", "released"])
+@pytest.mark.parametrize("release", ["fourth_release", "released"])
 def test_an_earlier_release_starts_with_the_latest_data(sandbox, request, release):
     """Its `up` turns the append-only file off, beside an outdated snapshot. On the way back, the append-only file is the outdated one."""
     current, earlier = sandbox.build, request.getfixturevalue(release)
@@ -111,10 +111,10 @@ def test_create_warns_of_shards_with_snapshots_alone(sandbox, options, warns):
     assert ("snapshots alone" in said) == warns
 
 
-def test_the_default_outlives_an_apply_of_an_earlier_release(sandbox, latest_release):
+def test_the_default_outlives_an_apply_of_an_earlier_release(sandbox, fourth_release):
     current = sandbox.build
     deployment, machine = start(sandbox)
-    sandbox.build = latest_release
+    sandbox.build = fourth_release
     apply(deployment, "--no-local", options={"timeout": 1000})
     sandbox.build = current
     assert "aof-default" not in machine.ctl("export").stdout

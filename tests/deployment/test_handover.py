@@ -101,7 +101,7 @@ def test_down_waits_for_a_stopped_replica_while_its_machine_runs(sandbox, words,
     assert run.wait() == 0 and outcome in run.log_path.read_text()
 
 
-def test_an_older_full_cache_with_uneven_limits_restarts_as_advised(sandbox, latest_release):
+def test_an_older_full_cache_with_uneven_limits_restarts_as_advised(sandbox, fourth_release):
     def install(folder):
         for name in ("torc-server", "torc-sentinel", "torc-proxy", "torc-ctl"):
             (sandbox.build / name).unlink(missing_ok=True)
@@ -118,7 +118,7 @@ def test_an_older_full_cache_with_uneven_limits_restarts_as_advised(sandbox, lat
 
     build, sandbox.build = sandbox.build, sandbox.folder / "bin"
     sandbox.build.mkdir()
-    install(latest_release)
+    install(fourth_release)
     d, _ = start(sandbox, machines=3, shards=2, replicas=1, memory="40mb", options={"maxmemory-policy": "allkeys-lru"})
     servers = {m.client(int(name.split("-")[1])): m for m in d.machines for name in m.pids() if "server" in name}
     larger = servers[max((s for s in servers if s.info()["role"] == "master"), key=lambda s: s.info()["maxmemory"])]

@@ -219,8 +219,8 @@ def test_no_shared_option_that_the_last_release_lacks_hinders_a_rollback(sandbox
             assert client.config_get(*wanted) == (wanted if programs is current else {"maxmemory-samples": "7"})
 
 
-def test_no_option_that_release_0_4_lacks_is_shared(sandbox, latest_release):
-    known = sandbox.server(program=latest_release / "torc-server").client().config_get("*")
+def test_no_option_that_release_0_4_lacks_is_shared(sandbox, fourth_release):
+    known = sandbox.server(program=fourth_release / "torc-server").client().config_get("*")
     _, machine = start(sandbox, replicas=1)
     server = machine.client(infos(machine)[0]["tcp_port"])
     options = {name: value for name, value in server.config_get("*").items() if name not in known or name == "maxmemory-samples"}

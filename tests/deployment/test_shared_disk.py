@@ -158,11 +158,11 @@ def test_a_long_string_moves_between_shards_without_eviction(sandbox):
     assert client.get("{a}long") == long and total(machine, "evicted_keys") == 0
 
 
-def test_release_0_4_gets_only_long_strings_that_fit_into_memory(sandbox, latest_release):
+def test_release_0_4_gets_only_long_strings_that_fit_into_memory(sandbox, fourth_release):
     install(sandbox, sandbox.build)
     _, machine = deploy(sandbox, "allkeys-lru", shards=1, memory=32 * MB)
     keys = store(machine.client(), "long", 40, 2 * MB)
-    install(sandbox, latest_release)
+    install(sandbox, fourth_release)
     said = machine.ctl("--yes", "upgrade", "--force", check=False).stdout
     assert "nothing was restarted" in said and "strings above 1 MB" in said, said
     machine.client().delete(*keys[5:])
@@ -171,17 +171,17 @@ def test_release_0_4_gets_only_long_strings_that_fit_into_memory(sandbox, latest
     assert machine.client().set(keys[0], "new") and machine.client().dbsize() == count
 
 
-def test_release_0_4_reads_the_loan_of_memory_and_gets_none_of_disk(sandbox, latest_release):
+def test_release_0_4_reads_the_loan_of_memory_and_gets_none_of_disk(sandbox, fourth_release):
     install(sandbox, current := sandbox.build)
     _, machine = deploy(sandbox, "allkeys-lru")
     borrow_disk(machine)
-    install(sandbox, latest_release)
+    install(sandbox, fourth_release)
     said = machine.ctl("--yes", "upgrade", "--force", check=False).stdout
     assert "nothing was restarted" in said and "borrowed disk" in said, said
     machine.client().flushall()
     fill(machine, "b", 0.6)
     members = machine.client().zcard("b")
-    for programs in latest_release, current:
+    for programs in fourth_release, current:
         install(sandbox, programs)
         machine.ctl("--yes", "upgrade", "--force")
         assert is_ready(machine.up()) and machine.client().zcard("b") == members

@@ -7,6 +7,7 @@ from .sandbox import ROOT
 
 LAST_RELEASE = pathlib.Path(os.environ.get("TORC_RELEASED") or ROOT / "build/released").resolve()
 LATEST_RELEASE = pathlib.Path(os.environ.get("TORC_LATEST_RELEASE") or ROOT / "build/latest-release").resolve()
+FOURTH_RELEASE = pathlib.Path(os.environ.get("TORC_FOURTH_RELEASE") or ROOT / "build/fourth-release").resolve()
 SECOND_RELEASE = pathlib.Path(os.environ.get("TORC_SECOND_RELEASE") or ROOT / "build/second-release").resolve()
 FIRST_RELEASE = pathlib.Path(os.environ.get("TORC_FIRST_RELEASE") or ROOT / "build/first-release").resolve()
 VERSION = re.search(r'#define TORC_VERSION "(.*)"', (ROOT / "common/base/version.h").read_text())[1]

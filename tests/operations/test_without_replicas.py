@@ -56,7 +56,7 @@ def checked_writes(machine):
         assert machine.client().sunion(keys) == machine.client().sinter(keys)
 
 
-@pytest.mark.parametrize("release", ["released", "latest_release"])
+@pytest.mark.parametrize("release", ["released", "fourth_release", "latest_release"])
 def test_no_acknowledged_write_is_lost_there_and_back(sandbox, request, release):
     old = request.getfixturevalue(release)
     machine = deploy(sandbox, old, sandbox.build)

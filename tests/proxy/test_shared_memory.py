@@ -102,11 +102,12 @@ def test_the_memory_cannot_be_shrunk(sandbox):
         os.truncate(doorbell, 0)
 
 
+@pytest.mark.parametrize("release", ["fourth_release", "latest_release"])
 @pytest.mark.parametrize("older", ["server", "proxy"])
-def test_the_latest_release_shares_memory_with_this_one(sandbox, latest_release, older):
+def test_an_earlier_release_shares_memory_with_this_one(sandbox, request, release, older):
     server = sandbox.server("--maxclients", 100, start=False)
     proxy = start_proxy(sandbox, server.address, start=False)
-    (server if older == "server" else proxy).program = latest_release / ("torc-" + older)
+    (server if older == "server" else proxy).program = request.getfixturevalue(release) / ("torc-" + older)
     server.start()
     wait_for_switch(proxy.start(), server)
 

@@ -78,8 +78,8 @@ def test_a_server_takes_counts_only_for_the_channels_of_their_user(sandbox):
 
 
 @pytest.mark.parametrize("old", ["one", "two", "proxy"])
-def test_counts_and_invalidations_during_an_upgrade(sandbox, latest_release, old):
-    programs = {"old_proxy": latest_release / "torc-proxy"} if old == "proxy" else {"old_server": (old, latest_release / "torc-server")}
+def test_counts_and_invalidations_during_an_upgrade(sandbox, fourth_release, old):
+    programs = {"old_proxy": fourth_release / "torc-proxy"} if old == "proxy" else {"old_server": (old, fourth_release / "torc-server")}
     deployment, other = start(sandbox, **programs)
     client = other.connect()
     for channel in (ONE, TWO, EVENT):

@@ -68,7 +68,7 @@ def test_the_small_input_of_an_intersection_travels(sandbox, request, old):
     options = [*CLUSTER_MODE, "--transaction-max-bytes", "64mb" if old else "32kb"]
     deployment = Deployment(sandbox, dict.fromkeys("abc", 1), use_ctl=True, tolerant=True, server_options=options)
     if old:
-        deployment.groups[old][0].program = request.getfixturevalue("latest_release") / "torc-server"
+        deployment.groups[old][0].program = request.getfixturevalue("fourth_release") / "torc-server"
     deployment.start(replicate=False)
     queue, board, online, other = keys = [key_on(deployment, "a", name) for name in ("queue", "board", "online", "other")]
     few, many, result = key_on(deployment, "c", "few"), key_on(deployment, "b", "many"), key_on(deployment, "c", "result")

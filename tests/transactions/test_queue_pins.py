@@ -290,14 +290,14 @@ def test_the_size_of_a_pin_is_that_of_its_own_keys(deployment):
     assert deployment.primary(group).info("cluster")["queue_pin_bytes"]["bull"] == pytest.approx(len(JOBS) * 10_000, rel=0.3)
 
 
-def test_an_upgrade_and_a_rollback(deployment, latest_release):
+def test_an_upgrade_and_a_rollback(deployment, fourth_release):
     nodes = {node: node.program for node in (*deployment.sentinels, *deployment.servers, deployment.proxy)}
 
     def restart(node, is_old):
         if node in deployment.servers:
             node.run("SAVE")
         node.stop()
-        node.program = latest_release / os.path.basename(nodes[node]) if is_old else nodes[node]
+        node.program = fourth_release / os.path.basename(nodes[node]) if is_old else nodes[node]
         node.start()
         deployment.wait_until_healthy()
         deployment.wait_for_writes()
