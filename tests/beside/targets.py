@@ -183,7 +183,7 @@ def plain_up(sandbox: Sandbox, _program: str, options: Sequence[str]) -> Target:
 
 
 def start_machines(sandbox: Sandbox, **settings: object) -> tuple[list[Child], FileDeployment]:
-    """The file in the project's README."""
+    """The file in docs/operations/deployment.md."""
     deployment = FileDeployment(sandbox, zones="abc", replicas=2, acks=1, options={"maxmemory": "4gb"},
                                 down_after_milliseconds=DOWN_AFTER_MS, **settings)
     deployment.up()
