@@ -194,6 +194,7 @@ static void register_state(struct server *s) {
     state_register(ks, &operation_locks_mark_state, &s->operation_locks);
     state_register(ks, &data_transfer_homes_state, &s->guard.record);
     state_register(ks, &eval_changes_state, &s->scripts.eval);
+    state_register(ks, &kept_replies_state, &s->transactions.participant.replies);
     state_register(ks, &resolutions_state, &s->transactions.stuck.resolutions);
     state_register(ks, &receipts_state, s->receipts);
     inherited_watches_init(&s->inherited_watches, ks);

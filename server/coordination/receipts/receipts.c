@@ -1,8 +1,7 @@
-/* Three tables, each bounded in age and bytes, and each with its entries in the order of their arrival:
+/* Two tables, each bounded in age and bytes, and each with its entries in the order of their arrival:
  *
  *      outcomes    sender ─► the number and the reply of its latest request that wrote
  *      fences      sender ─► the highest number that it has inquired about
- *      parts       id of a transaction ─► this participant's replies
  *
  * The journal carries an entry as `<kind><number> <length of the key> <key><contents>`. */
 #include "server/coordination/receipts/receipts.h"
@@ -11,6 +10,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/base/split.h"
 #include "common/io/io.h"
 #include "common/protocol/verbs.h"
 #include "server/keyspace/request/unit.h"
@@ -21,10 +21,9 @@
 #define CONTENTS_MAX    ((size_t)1 << 20)
 #define TABLE_BYTES_MAX ((size_t)16 << 20)
 #define OUTCOME_US      600000000 /* longer than workers block in one pop */
-#define PART_US         60000000
 #define TICK_DROPS_MAX  4096
 #define KIND_FENCE      'F'
-#define KIND_PART       'P'
+#define PART_HEAD       "P0 "
 
 struct receipt {
     struct link by_age, in_drafts;
@@ -46,7 +45,7 @@ struct receipts {
     struct exec *exec;
     struct keyspace *keyspace;
     struct io *io;
-    struct receipt_table outcomes, fences, parts;
+    struct receipt_table outcomes, fences;
     struct link drafts;
     struct map names; /* session id ─► its latest struct request_name (owned) */
     size_t booked_bytes;
@@ -90,15 +89,12 @@ static void drop_oldest(struct receipt_table *table) {
 
 /* Receipts last only for a while, and must not cost any key its place. */
 static void exempt(struct receipts *r) {
-    budget_book(r->keyspace->budget, ACCOUNT_BUFFERS, &r->booked_bytes,
-                r->outcomes.bytes + r->fences.bytes + r->parts.bytes);
+    budget_book(r->keyspace->budget, ACCOUNT_BUFFERS, &r->booked_bytes, r->outcomes.bytes + r->fences.bytes);
 }
 
 /* A request that the proxy has given up may run after its sender's next one, whose receipt must stay. */
 static void store(struct receipts *r, char kind, uint64_t number, struct slice key, struct slice contents) {
-    struct receipt_table *table = kind == KIND_FENCE  ? &r->fences
-                                  : kind == KIND_PART ? &r->parts
-                                                      : &r->outcomes;
+    struct receipt_table *table = kind == KIND_FENCE ? &r->fences : &r->outcomes;
     struct receipt *earlier = map_get(&table->by_key, key);
     if (earlier && earlier->number > number) return;
     struct receipt *e = mem_alloc(sizeof(*e) + key.len + contents.len);
@@ -131,7 +127,6 @@ void receipts_tick(struct receipts *r) {
     int64_t now_us = io_elapsed_us(r->io);
     expire(&r->outcomes, now_us - OUTCOME_US);
     expire(&r->fences, now_us - OUTCOME_US);
-    expire(&r->parts, now_us - PART_US);
     exempt(r);
 }
 
@@ -177,6 +172,12 @@ static struct slice take_word(struct slice *text) {
 }
 
 static void replay(void *receipts, struct slice text, bool from_primary) {
+    if (slice_take_prefix(&text, PART_HEAD)) {
+        const struct state_entry *parts =
+            state_of_aux(((struct receipts *)receipts)->keyspace, SLICE(RECEIPT_PARTS_STATE));
+        parts->kind->replay(parts->owner, text, from_primary);
+        return;
+    }
     struct slice head = take_word(&text), length = take_word(&text);
     uint64_t number, key_len;
     if (!from_primary || head.len < 2 || !num_parse_uint64(head.ptr + 1, head.len - 1, &number)) return;
@@ -190,7 +191,6 @@ static void clear(void *receipts) {
     int64_t now_us = io_elapsed_us(r->io);
     empty(&r->outcomes, now_us);
     empty(&r->fences, now_us);
-    empty(&r->parts, now_us);
     exempt(r);
 }
 
@@ -380,20 +380,19 @@ void receipts_complete_drafts(struct receipts *r,
     }
 }
 
-void receipts_write_part(struct receipts *r, struct slice id, struct slice replies) {
-    if (replies.len <= CONTENTS_MAX) write_entry(r, KIND_PART, 0, id, replies);
-}
-
-struct slice receipts_part(const struct receipts *r, struct slice id) {
-    const struct receipt *e = map_get(&r->parts.by_key, id);
-    return e ? contents_of(e) : SLICE("");
+void receipts_journal_part(struct keyspace *ks, struct slice item) {
+    struct buf text = {0};
+    buf_append_str(&text, PART_HEAD);
+    buf_append_slice(&text, item);
+    state_journal(ks, &receipts_state, buf_slice(&text));
+    buf_deinit(&text);
 }
 
 /* --- life --- */
 
 struct receipts *receipts_create(struct exec *x, struct keyspace *ks, struct io *io) {
     struct receipts *r = mem_zalloc(sizeof(*r));
-    struct receipt_table *tables[] = {&r->outcomes, &r->fences, &r->parts};
+    struct receipt_table *tables[] = {&r->outcomes, &r->fences};
     r->exec = x;
     r->keyspace = ks;
     r->io = io;
@@ -422,7 +421,6 @@ void receipts_destroy(struct receipts **receipts) {
     map_deinit(&r->names);
     map_deinit(&r->outcomes.by_key);
     map_deinit(&r->fences.by_key);
-    map_deinit(&r->parts.by_key);
     mem_free_sized(r, sizeof(*r));
     *receipts = NULL;
 }

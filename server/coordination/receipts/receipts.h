@@ -57,8 +57,9 @@ void receipts_complete_drafts(struct receipts *r,
                                                             struct buf *reply),
                               void *owner);
 
-/* A participant's replies to the transaction with this id. They are empty if they are not kept. */
-void receipts_write_part(struct receipts *r, struct slice id, struct slice replies);
-struct slice receipts_part(const struct receipts *r, struct slice id);
+/* The state kind of a participant's replies. Its items travel in the receipts' messages, as in release 0.5.0.
+ */
+#define RECEIPT_PARTS_STATE "torc-txn-replies"
+void receipts_journal_part(struct keyspace *ks, struct slice item);
 
 #endif

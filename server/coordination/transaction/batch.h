@@ -44,6 +44,7 @@ struct batch {
     int64_t asked_us;  /* when its latest questions were sent */
     int64_t locked_us; /* io_elapsed_us when the coordinator got its own keys */
     struct buf id;
+    uint64_t counter;     /* in the id; 0: the batch was recovered */
     struct link requests; /* owned; none once they are answered, or if the batch was recovered */
     size_t request_count;
     bool read_only, open;     /* open: further requests may join while it is forming */

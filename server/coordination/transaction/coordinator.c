@@ -19,6 +19,7 @@
 #include "common/base/panic.h"
 #include "server/coordination/transaction/batch_receipts.h"
 #include "server/coordination/transaction/discovery.h"
+#include "server/coordination/transaction/kept_replies.h"
 #include "server/coordination/transaction/reservation.h"
 #include "server/keyspace/request/unit.h"
 
@@ -561,11 +562,20 @@ static void add_running(struct coordinator *c, struct batch *b) {
     must(with_same_id == NULL);
 }
 
+/* The counter of the oldest running batch that this primary has begun, or the latest counter. */
+static uint64_t oldest_counter(const struct coordinator *c) {
+    LIST_FOR(at, next, &c->running) {
+        if (batch_at(at)->counter) return batch_at(at)->counter;
+    }
+    return c->counter;
+}
+
 static void begin(struct coordinator *c, struct batch *b) {
     const struct guard *g = c->parts->guard;
     must(guard_is_primary(g));
-    transaction_id_put(&b->id, g->group->name, g->epoch, g->parts.run_id, ++c->counter);
-    batch_receipts_mark_id(b);
+    b->counter = ++c->counter;
+    transaction_id_put(&b->id, g->group->name, g->epoch, g->parts.run_id, b->counter);
+    if (batch_receipts_are_wanted(b)) kept_replies_mark_id(&b->id, b->counter - oldest_counter(c));
     batch_seal(b);
     add_running(c, b);
     c->parts->stats->batches++;

@@ -14,7 +14,6 @@
 #include "common/base/panic.h"
 #include "server/cluster/homes.h"
 #include "server/coordination/transaction/admission.h"
-#include "server/coordination/transaction/batch_receipts.h"
 #include "server/coordination/transaction/discovery.h"
 #include "server/coordination/transaction/lock_queue.h"
 #include "server/coordination/transaction/safe.h"
@@ -191,7 +190,7 @@ static void answer_when_safe(struct job *job, enum message_type type) {
     exempt_buffers(job);
     job->answer = type;
     if (type == MESSAGE_UNKNOWN)
-        buf_append_slice(&job->answer_body, receipts_part(job->participant->parts->receipts, job->id));
+        buf_append_slice(&job->answer_body, kept_replies_find(&job->participant->replies, job->id));
     job->safe.done = on_safe;
     job->safe.messages = &job->bundle.relay_wait; /* no lock keeps a sharded channel's slot here */
     safe_wait_begin(job->participant->parts->safe_waits, &job->safe, job->keys.keys, job->keys.count);
@@ -498,8 +497,7 @@ static void apply(struct job *job, const struct txn_record *lock) {
     keyspace_restore_room(parts->keyspace, widened);
     bundles_pause(parts->pubsub);
     if (job->trace.len) traces_add(parts->traces, job->trace);
-    if (batch_receipts_are_wanted(job->id))
-        receipts_write_part(parts->receipts, job->id, buf_slice(&job->answer_body));
+    kept_replies_write(&job->participant->replies, job->id, buf_slice(&job->answer_body));
     work_unit_end(parts->work);
     budget_book(parts->keyspace->budget, ACCOUNT_QUERIES, &job->built_bytes, 0);
     buf_deinit(&replies);
@@ -657,11 +655,13 @@ void participant_init(struct participant *p, const struct transaction_parts *par
                       struct link *line) {
     *p = (struct participant){.parts = parts, .links = links, .line = line};
     list_init(&p->jobs);
+    kept_replies_init(&p->replies, parts);
     map_init(&p->by_id, 0);
 }
 
 void participant_deinit(struct participant *p) {
     participant_abandon(p);
     map_deinit(&p->by_id);
+    kept_replies_deinit(&p->replies);
     reservation_deinit(&p->reservation);
 }

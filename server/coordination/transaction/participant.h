@@ -3,6 +3,7 @@
 #define TORC_TRANSACTION_PARTICIPANT_H
 
 #include "common/base/map.h"
+#include "server/coordination/transaction/kept_replies.h"
 #include "server/coordination/transaction/links.h"
 #include "server/coordination/transaction/peers.h"
 #include "server/coordination/transaction/reservation.h"
@@ -11,6 +12,7 @@ struct participant {
     const struct transaction_parts *parts;
     struct links *links;
     struct link *line; /* borrowed from this server's coordinator (discovery.h) */
+    struct kept_replies replies;
     struct reservation reservation;
     struct link jobs;    /* messages that are being handled; at most one for each transaction */
     struct map by_id;    /* the same */

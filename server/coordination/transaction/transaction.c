@@ -264,6 +264,10 @@ static void after_requests(void *self, struct loop *loop) {
     send_messages(t);
 }
 
+static void tick(void *self, struct loop *loop) {
+    kept_replies_tick(&((struct transactions *)self)->participant.replies);
+}
+
 static int64_t next_due_us(void *self, const struct loop *loop) {
     const struct transactions *t = self;
     bool has_work = has_lease(t) &&
@@ -384,7 +388,9 @@ const struct module transactions_module = {
     .reset_stats = transactions_reset_stats,
     .in_use = is_enabled,
     .next_due_us = next_due_us,
-    .step = {[STAGE_BEFORE_REQUESTS] = before_requests, [STAGE_AFTER_REQUESTS] = after_requests},
+    .step = {[STAGE_BEFORE_REQUESTS] = before_requests,
+             [STAGE_AFTER_REQUESTS] = after_requests,
+             [STAGE_TICK] = tick},
     .session_gone = session_gone,
     .stop = transactions_stop,
     .stop_phase = STOP_WRITERS,

@@ -23,6 +23,7 @@
 #ifndef TORC_TRANSACTION_WORK_H
 #define TORC_TRANSACTION_WORK_H
 
+#include "common/commands/across.h"
 #include "common/commands/disk_need.h"
 #include "server/exec/exec.h"
 #include "server/exec/linked_keys.h"
@@ -195,11 +196,30 @@ void work_add_replies(struct work *w, size_t part, struct slice replies);
  * if replies are missing or damaged. */
 bool work_reply(struct work *w, struct session *client);
 bool work_reply_repetition(struct work *w, size_t repetition, struct session *client);
-/* After work_execute: lists the pieces of that reply. Those of part 0 are bytes, and any other is a position
- * among its part's replies. Returns false if a command is split, because its reply is computed from several.
- */
-typedef void work_piece_visitor(void *arg, size_t part, size_t position, struct slice bytes);
-bool work_list_reply(const struct work *w, size_t repetition, work_piece_visitor *visit, void *arg);
+
+/* A piece of a reply: bytes of part 0, or a position among another part's replies. A piece with a `split`
+ * says instead that the next `count` pieces are merged into one reply. */
+struct work_piece {
+    size_t part, position;
+    struct slice bytes;
+    enum split_kind split;
+    size_t count;
+    uint8_t proto;
+};
+typedef void work_piece_visitor(void *arg, const struct work_piece *piece);
+/* After work_execute: lists the pieces of the reply. */
+void work_list_reply(const struct work *w, size_t repetition, work_piece_visitor *visit, void *arg);
+
+/* Makes one reply of several. Zero-initialised is empty. */
+struct work_merge {
+    int64_t sum;
+    struct buf bodies; /* or the first error */
+    bool has_failed;
+};
+
+void work_merge_add(struct work_merge *merge, struct slice reply);
+/* Writes the reply, and frees the merge. */
+void work_merge_end(struct work_merge *merge, enum split_kind split, struct resp_writer *out);
 
 /* --- a participant --- */
 

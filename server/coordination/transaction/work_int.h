@@ -234,19 +234,6 @@ static inline int work_split_argc(const struct command_words *words, struct work
 void work_split_words(const struct command_words *words, struct work_split split, int index,
                       struct slice *argv);
 
-/* --- work_reply.c --- */
-
-/* Makes one reply of several. Zero-initialised is empty. */
-struct work_merge {
-    int64_t sum;
-    struct buf bodies; /* or the first error */
-    bool has_failed;
-};
-
-void work_merge_add(struct work_merge *merge, struct slice reply);
-/* Writes the reply, and frees the merge. */
-void work_merge_end(struct work_merge *merge, enum split_kind split, struct resp_writer *out);
-
 /* --- work_rounds.c, work_calls.c, work_lookups.c and work_search.c --- */
 
 /* The entry for rounds->identity in one of the work's maps. It is added if it is missing. */

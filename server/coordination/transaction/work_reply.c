@@ -94,29 +94,50 @@ static void write_reply(const struct work *w, const struct work_command *c, stru
     }
 }
 
-bool work_list_reply(const struct work *w, size_t repetition, work_piece_visitor *visit, void *arg) {
+static void list_bytes(struct slice bytes, work_piece_visitor *visit, void *arg) {
+    visit(arg, &(struct work_piece){.part = OWN_PART, .bytes = bytes});
+}
+
+/* `positions` counts the replies of each part. */
+static void list_command(const struct work *w, const struct work_command *c, size_t *positions,
+                         work_piece_visitor *visit, void *arg) {
+    const struct work_step *steps = &w->steps[c->first_step];
+    struct work_piece merge = {.split = c->split, .proto = w->proto};
+    if (c->refusal_len) {
+        list_bytes((struct slice){w->shards[OWN_PART].replies.ptr + c->refusal_at, c->refusal_len}, visit,
+                   arg);
+        return;
+    }
+    for (size_t i = 0; i < c->step_count; i++)
+        merge.count += !steps[i].skipped;
+    if (c->split != SPLIT_NONE) visit(arg, &merge);
+    for (const struct work_step *step = steps; step < steps + c->step_count; step++) {
+        if (step->skipped) continue;
+        if (step->part == OWN_PART)
+            list_bytes(reply_of(w, step), visit, arg);
+        else
+            visit(arg, &(struct work_piece){.part = step->part, .position = positions[step->part]++});
+    }
+}
+
+void work_list_reply(const struct work *w, size_t repetition, work_piece_visitor *visit, void *arg) {
     char header[32];
     if (w->unmet.len) {
-        visit(arg, OWN_PART, 0, buf_slice(&w->unmet));
-        return true;
+        list_bytes(buf_slice(&w->unmet), visit, arg);
+        return;
     }
-    size_t *positions = mem_zalloc(w->shard_count * sizeof(*positions)), i = w->condition_count;
+    size_t *positions = mem_zalloc(w->shard_count * sizeof(*positions));
+    size_t first = w->is_exec ? w->condition_count : repetition;
     size_t end = w->is_exec ? w->command_count : repetition + 1;
-    snprintf(header, sizeof(header), "*%zu\r\n", w->command_count - i);
-    if (w->is_exec) visit(arg, OWN_PART, 0, slice_of(header));
-    for (; i < end && w->commands[i].split == SPLIT_NONE; i++) {
-        const struct work_command *c = &w->commands[i];
-        const struct work_step *step = &w->steps[c->first_step];
-        size_t position = step->skipped ? 0 : positions[step->part]++;
-        if (i < repetition) continue;
-        if (c->refusal_len)
-            visit(arg, OWN_PART, 0,
-                  (struct slice){w->shards[OWN_PART].replies.ptr + c->refusal_at, c->refusal_len});
-        else
-            visit(arg, step->part, position, step->part == OWN_PART ? reply_of(w, step) : SLICE(""));
+    for (size_t i = 0; !w->is_exec && i < w->commands[first].first_step; i++)
+        positions[w->steps[i].part] += !w->steps[i].skipped;
+    if (w->is_exec) {
+        snprintf(header, sizeof(header), "*%zu\r\n", end - first);
+        list_bytes(slice_of(header), visit, arg);
     }
+    for (size_t i = first; i < end; i++)
+        list_command(w, &w->commands[i], positions, visit, arg);
     mem_free(positions);
-    return i == end;
 }
 
 bool work_reply(struct work *w, struct session *client) {

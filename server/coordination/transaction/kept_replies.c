@@ -1,0 +1,185 @@
+/* An item is `<length of the id> <id><body>`. The journal carries it in a message of the receipts, where a
+ * replica of release 0.5.0 expects it. Dropping is not journaled: each server does it by the same rules. */
+#include "server/coordination/transaction/kept_replies.h"
+#include "common/base/fields.h"
+#include "common/base/split.h"
+#include "common/base/split_number.h"
+#include "common/io/io.h"
+#include "server/coordination/transaction/traces.h"
+#include "server/memory/budget/budget.h"
+
+#define ID_MARK         'r'
+#define REPLIES_MAX     ((size_t)1 << 20)  /* of one request; no receipt would hold more */
+#define TABLE_BYTES_MAX ((size_t)16 << 20) /* reached only while a batch is stuck, or by an older release */
+#define KEPT_US         600000000          /* as long as receipts */
+#define TICK_DROPS_MAX  4096
+
+struct kept_entry {
+    struct link by_age, in_origin;
+    int64_t arrived_us;
+    uint64_t counter;
+    struct slice id, body; /* in `item` */
+    size_t len;
+    char item[];
+};
+
+/* --- ids --- */
+
+void kept_replies_mark_id(struct buf *id, uint64_t distance) {
+    char digits[NUM_INT64_CHARS_MAX];
+    buf_append_char(id, '-');
+    buf_append(id, digits, num_format_int64(digits, (int64_t)distance));
+    buf_append_char(id, ID_MARK);
+}
+
+bool kept_replies_are_wanted(struct slice id) {
+    return id.len && id.ptr[id.len - 1] == ID_MARK;
+}
+
+/* Returns the counter below which the coordinator has ended all batches, or 0. */
+static uint64_t parse_id(struct slice id, uint64_t *counter) {
+    uint64_t distance;
+    size_t origin_len = trace_origin(id).len;
+    struct slice word = {id.ptr + origin_len, id.len - origin_len};
+    *counter = 0;
+    if (!slice_take_number(&word, '-', counter) || !slice_take_number(&word, ID_MARK, &distance)) return 0;
+    return distance < *counter ? *counter - distance : 0;
+}
+
+/* --- the table --- */
+
+static size_t bytes_of(const struct kept_entry *e) {
+    return mem_good_size(sizeof(*e) + e->len);
+}
+
+static void book(struct kept_replies *all, size_t bytes) {
+    budget_book(all->parts->keyspace->budget, ACCOUNT_BUFFERS, &all->bytes, bytes);
+}
+
+static void drop(struct kept_replies *all, struct kept_entry *e) {
+    bool is_last = e->in_origin.next == e->in_origin.prev;
+    list_remove(&e->in_origin);
+    list_remove(&e->by_age);
+    if (is_last) mem_free(map_remove(&all->origins, trace_origin(e->id)));
+    book(all, all->bytes - bytes_of(e));
+    mem_free(e);
+}
+
+static struct kept_entry *oldest_of(const struct kept_replies *all) {
+    return all->bytes ? LIST_OWNER(all->by_age.next, struct kept_entry, by_age) : NULL;
+}
+
+static struct link *entries_of(struct kept_replies *all, struct slice origin) {
+    struct link *entries = map_get(&all->origins, origin);
+    if (entries) return entries;
+    entries = mem_alloc(sizeof(*entries));
+    list_init(entries);
+    map_put(&all->origins, origin, entries);
+    return entries;
+}
+
+/* Batches arrive nearly in the order of their counters, so only the first entries are compared. */
+static void load(void *owner, struct slice item) {
+    struct kept_replies *all = owner;
+    struct slice rest = item;
+    uint64_t id_len;
+    if (all->parts == NULL || !slice_take_number(&rest, ' ', &id_len) || id_len > rest.len) return;
+    struct kept_entry *e = mem_alloc(sizeof(*e) + item.len);
+    const char *id = e->item + item.len - rest.len;
+    *e = (struct kept_entry){.arrived_us = io_elapsed_us(all->parts->io),
+                             .id = {id, id_len},
+                             .body = {id + id_len, rest.len - id_len},
+                             .len = item.len};
+    memcpy(e->item, item.ptr, item.len);
+    uint64_t ended_below = parse_id(e->id, &e->counter);
+    struct link *entries = entries_of(all, trace_origin(e->id));
+    list_append(entries, &e->in_origin);
+    list_append(&all->by_age, &e->by_age);
+    book(all, all->bytes + bytes_of(e));
+    LIST_EACH(struct kept_entry, earlier, entries, in_origin) {
+        if (earlier->counter >= ended_below) break;
+        drop(all, earlier);
+    }
+    while (all->bytes > TABLE_BYTES_MAX && oldest_of(all) != e)
+        drop(all, oldest_of(all));
+}
+
+struct slice kept_replies_find(const struct kept_replies *all, struct slice id) {
+    const struct link *entries =
+        kept_replies_are_wanted(id) ? map_get(&all->origins, trace_origin(id)) : NULL;
+    for (struct link *at = entries ? entries->prev : NULL; at != entries; at = at->prev) {
+        const struct kept_entry *e = LIST_OWNER(at, struct kept_entry, in_origin);
+        if (slice_eq(e->id, id)) return e->body;
+    }
+    return SLICE("");
+}
+
+void kept_replies_tick(struct kept_replies *all) {
+    for (int i = 0; i < TICK_DROPS_MAX && oldest_of(all); i++) {
+        if (io_elapsed_us(all->parts->io) - oldest_of(all)->arrived_us < KEPT_US) break;
+        drop(all, oldest_of(all));
+    }
+}
+
+/* --- as state --- */
+
+static void replay(void *owner, struct slice item, bool from_primary) {
+    struct kept_replies *all = owner;
+    if (all->parts == NULL) return;
+    load(all, item);
+    receipts_journal_part(all->parts->keyspace, item);
+}
+
+/* A participant that only applies the effects of the coordinator's commands has no replies. */
+void kept_replies_write(struct kept_replies *all, struct slice id, struct slice body) {
+    if (!kept_replies_are_wanted(id)) return;
+    struct buf item = {0};
+    char digits[NUM_INT64_CHARS_MAX];
+    bool has_replies = false;
+    buf_append(&item, digits, num_format_int64(digits, (int64_t)id.len));
+    buf_append_char(&item, ' ');
+    buf_append_slice(&item, id);
+    for (struct fields in = {.rest = body}; in.rest.len;) {
+        struct slice replies = fields_bytes(&in);
+        if (replies.len > REPLIES_MAX) replies.len = 0;
+        has_replies |= replies.len != 0;
+        fields_put_bytes(&item, replies);
+    }
+    if (has_replies) replay(all, buf_slice(&item), false);
+    buf_deinit(&item);
+}
+
+static void each(void *owner, state_visitor *visit, void *arg) {
+    struct kept_replies *all = owner;
+    if (all->bytes == 0) return;
+    LIST_EACH(const struct kept_entry, e, &all->by_age, by_age) {
+        visit(arg, &kept_replies_state, (struct slice){e->item, e->len});
+    }
+}
+
+static void clear(void *all) {
+    while (oldest_of(all))
+        drop(all, oldest_of(all));
+}
+
+const struct state_kind kept_replies_state = {
+    .name = RECEIPT_PARTS_STATE,
+    .each = each,
+    .load = load,
+    .clear = clear,
+    .replay = replay,
+};
+
+/* --- life --- */
+
+void kept_replies_init(struct kept_replies *all, const struct transaction_parts *parts) {
+    *all = (struct kept_replies){.parts = parts};
+    map_init(&all->origins, 0);
+    list_init(&all->by_age);
+}
+
+void kept_replies_deinit(struct kept_replies *all) {
+    clear(all);
+    map_deinit(&all->origins);
+    all->parts = NULL;
+}

@@ -1,0 +1,39 @@
+/* A participant's replies to the batches that have named requests. They are part of the data, so a successor
+ * can repeat them when the COMMIT is sent again.
+ *
+ * The last word of such a batch's id is `<counter>-<distance>r`. When the batch began, its coordinator had
+ * ended all batches below counter - distance. That is safe before the COMMIT is sent, so the participant and
+ * its replicas drop those batches' replies without any further message. The id carries this because locks,
+ * commit records and older releases keep it as it is. Release 0.5.0 writes `<counter>r`. */
+#ifndef TORC_TRANSACTION_KEPT_REPLIES_H
+#define TORC_TRANSACTION_KEPT_REPLIES_H
+
+#include "common/base/map.h"
+#include "server/coordination/transaction/parts.h"
+
+struct kept_replies {
+    const struct transaction_parts *parts; /* NULL without cluster mode */
+    struct map origins;                    /* trace_origin of an id ─► its entries (owned) */
+    struct link by_age;
+    size_t bytes;
+};
+
+/* Its owner is the struct kept_replies. */
+extern const struct state_kind kept_replies_state;
+
+/* Call it before data is loaded. */
+void kept_replies_init(struct kept_replies *all, const struct transaction_parts *parts);
+void kept_replies_deinit(struct kept_replies *all);
+/* Drops old entries. No later batch follows the last ones of a coordinator. */
+void kept_replies_tick(struct kept_replies *all);
+
+/* For a coordinator: completes an id, so that it asks the participants to keep their replies. */
+void kept_replies_mark_id(struct buf *id, uint64_t distance);
+bool kept_replies_are_wanted(struct slice id);
+
+/* Journals the body of an APPLIED, if the id asks for that. The caller ends the unit. */
+void kept_replies_write(struct kept_replies *all, struct slice id, struct slice body);
+/* Empty if it is not kept. */
+struct slice kept_replies_find(const struct kept_replies *all, struct slice id);
+
+#endif
