@@ -1,6 +1,7 @@
 """The clients of one run, and the record of what they saw. Concurrent clients are threads."""
 import contextlib
 import itertools
+import math
 import random
 import socket
 import threading
@@ -12,7 +13,7 @@ from typing import Any
 
 from lib import Connection, ReplyError, wait_until
 from lib.nodes import Node
-from lib.resp import encode
+from lib.resp import ErrorText, encode, read_or_error
 
 from .history import UNKNOWN, Request
 from .known import Allowed
@@ -100,15 +101,17 @@ class Client:
         return SECOND_DATABASE if b"".join(request.commands[0][1:2]).startswith(SECOND_PREFIX.encode()) else self.database
 
     def send(self, requests: list[Request]) -> None:
-        """Sends all before it reads anything, as redis-py does."""
+        """Sends all before it reads anything, as redis-py does. The history has only a request's first attempt."""
         data = bytearray()
         for request in requests:
-            request.began, request.entry = time.monotonic_ns(), self.node.host
-            if self.database == 0:
-                self.run.history.append(request)
-            if (database := self.database_of(request)) != self.selected:
-                request.follows_select, self.selected = True, database
-                data += encode(("SELECT", database))
+            if not request.began:
+                request.began, request.entry = time.monotonic_ns(), self.node.host
+                if self.database == 0:
+                    self.run.history.append(request)
+            request.follows_select = self.database_of(request) != self.selected
+            if request.follows_select:
+                self.selected = self.database_of(request)
+                data += encode(("SELECT", self.selected))
             for command in [(b"MULTI",), *request.commands, (b"EXEC",)] if request.is_transaction else request.commands:
                 data += encode(command)
             if len(data) > 64 << 10 or request is requests[-1]:
@@ -121,11 +124,16 @@ class Client:
         with self.waiting(self.name) as wait:
             for request in requests:
                 wait.what = request
-                for _ in range(request.follows_select + len(request.commands) + 2 * request.is_transaction):
-                    reply = self.connection.read()
-                if self.run.has_ended:  # the reply may be cut short
-                    raise Ended
-                request.replies, request.ended = reply if request.is_transaction else [reply], time.monotonic_ns()
+                self.read_reply(request)
+
+    def read_reply(self, request: Request) -> None:
+        """Raises an error only after the request's last reply, so that the connection stays usable."""
+        replies = [read_or_error(self.connection) for _ in range(request.follows_select + len(request.commands) + 2 * request.is_transaction)]
+        if self.run.has_ended:  # the reply may be cut short
+            raise Ended
+        if errors := [reply for reply in replies if isinstance(reply, ErrorText)]:
+            raise ReplyError(errors[0])
+        request.replies, request.ended = replies[-1] if request.is_transaction else replies[-1:], time.monotonic_ns()
 
     def exchange(self, deliver: "Delivery", items: Sequence[Item], meanwhile: Action | None) -> list:
         def after_arrival() -> None:
@@ -219,6 +227,13 @@ class Run:
     def violate(self, judgement: str, evidence: str) -> None:
         if not self.has_ended:
             self.violations.append((judgement, evidence))
+
+    def judge_counts(self, what: str, counts: list[tuple[Request, int]]) -> None:
+        """Each request comes with how often it took effect. Only an unanswered one may have had none."""
+        if repeated := [request for request, count in counts if count > 1]:
+            self.violate("count", f"{len(repeated)} of {len(counts)} {what} took effect more than once, such as {repeated[0]}")
+        if missing := [request for request, count in counts if count == 0 and request.ended < math.inf]:
+            self.violate("count", f"{len(missing)} of {len(counts)} {what} had no effect, such as {missing[0]}")
 
     def end(self) -> None:
         """Makes all clients raise Ended."""

@@ -12,6 +12,7 @@ SHORT_TTL_MS = 600_000  # a longer one cannot end during a case
 CROWD, CROWD_SIZE = b"crowd", 20_000
 ADD_CROWD = b"for i = 1, %d do redis.call('ZADD', KEYS[1], '-' .. i, 'crowd:' .. i) end" % CROWD_SIZE
 UNLOCK = b"return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1]) or 0"
+COUNT = b"return redis.call('INCR', KEYS[1])"
 
 
 class Store:
@@ -134,6 +135,12 @@ def add_to_field(store: Store, key: bytes, field: bytes, amount: bytes) -> int:
     return fields[field]
 
 
+def set_field(store: Store, key: bytes, field: bytes, number: bytes) -> int:
+    fields = store.pairs(key)
+    store.write(key, {**fields, field: int(number)})
+    return int(field not in fields)
+
+
 def read_field(store: Store, key: bytes, field: bytes) -> bytes | None:
     number = store.pairs(key).get(field)
     return None if number is None else b"%d" % number
@@ -165,6 +172,8 @@ def read_leaders(store: Store, key: bytes, *_: bytes) -> list[bytes]:
 def evaluate(store: Store, script: bytes, _count: bytes, key: bytes, *arguments: bytes) -> int | None:
     if script == UNLOCK:
         return delete(store, key) if store.get(key) == arguments[0] else 0
+    if script == COUNT:
+        return increment(store, key)
     assert script == ADD_CROWD
     store.write(key, {**store.pairs(key), CROWD: 0})
     return None
@@ -199,6 +208,8 @@ SPECS = {
     b"HGET": Spec(read_field, False),
     b"HVALS": Spec(lambda store, key: sorted(b"%d" % number for _, number in store.get(key, ())), False),
     b"HINCRBY": Spec(add_to_field, creates="hash"),
+    b"HSET": Spec(set_field, creates="hash"),
+    b"ZADD": Spec(lambda store, key, score, member: set_field(store, key, member, score), creates="zset"),
     b"ZSCORE": Spec(read_field, False),
     b"ZCARD": Spec(cardinality, False),
     b"ZRANGEBYSCORE": Spec(read_leaders, False),
@@ -207,7 +218,7 @@ SPECS = {
     b"COPY": Spec(copy, keys=lambda command: command[1:3], creates="zset"),
 }
 UNORDERED_REPLIES = {b"KEYS", b"HVALS"}
-WITHOUT_DATA = {b"HELLO", b"CLIENT", b"PING", b"ECHO", b"PUBLISH", b"SUBSCRIBE"}
+WITHOUT_DATA = {b"HELLO", b"CLIENT", b"PING", b"ECHO", b"PUBLISH", b"SUBSCRIBE", b"PSUBSCRIBE"}
 WHOLE_READS: dict[str, Callable[[bytes], list[tuple]]] = {
     "string": lambda key: [("GET", key)],
     "list": lambda key: [("LRANGE", key, 0, -1)],

@@ -1,6 +1,7 @@
 """The table of work: small applications with several clients. A work knows nothing of the condition or the target.
 
 It keeps about `run.data_bytes` of data, and sends its main requests with `batch`. It checks only what the history does not show."""
+import collections
 import time
 from collections.abc import Callable
 from functools import partial
@@ -8,7 +9,7 @@ from functools import partial
 from .clients import SECOND_PREFIX, Action, Client, Item, Run, together
 from .history import UNKNOWN
 from .known import Allowed
-from .model import ADD_CROWD, UNLOCK, leaders
+from .model import ADD_CROWD, COUNT, UNLOCK, leaders
 
 HOUR_MS = 3_600_000
 ATTEMPTS = 12  # of a loop that retries
@@ -259,6 +260,44 @@ def tracking(run: Run) -> None:
             write_own(client)
 
 
+def shared(run: Run) -> None:
+    """Three web servers each send hundreds of unrelated requests over one connection, as with ioredis. One limits rates and counts
+    views, one saves sessions and broadcasts, and one does a little of everything. Each count has a key of its own."""
+    def counter() -> str:
+        return f"count:{next(run.serials)}"
+
+    def limits() -> list[Item]:
+        return [*(("EVAL", COUNT, 1, counter()) for _ in range(30)), *(("INCR", counter()) for _ in range(70))]
+
+    def broadcasts() -> list[Item]:
+        return [item for i in range(30) for item in (("SET", f"session:{i}", run.value()), ("PUBLISH", "room:1", counter()))]
+
+    def anything() -> Item:
+        key, player = run.rng.randrange(8), run.rng.choice(PLAYERS)
+        return run.rng.choice([
+            ("INCR", counter()), ("EVAL", COUNT, 1, counter()), [("INCR", counter()), ("INCR", counter())], ("PUBLISH", "room:2", counter()),
+            ("GET", f"page:{key}"), ("SET", f"page:{key}", run.value(run.data_bytes // 256)), ("DEL", f"page:{key}"),
+            ("RPUSH", f"mails:{key}", run.value()), ("LPOP", f"mails:{key}"), [("ZADD", "board", key + 1, player), ("HSET", player, "level", key)]])
+
+    def serve(server: Client, batches: list[list[Item]]) -> None:
+        for items in batches:
+            server.batch(*items)
+
+    subscriber, auditor = run.client("subscriber"), run.client("auditor")
+    subscriber("PSUBSCRIBE", "room:*")
+    mixes: list[Callable[[], list[Item]]] = [limits, broadcasts, lambda: [anything() for _ in range(200)]]
+    together(*(partial(serve, run.client("web"), [mix() for _ in range(3)]) for mix in mixes))
+    run.wait_for_abandoned()
+    writes = [(command, request) for request in run.history for command in request.commands if command[-1].startswith(b"count:")]
+    keys = [command[-1] for command, _ in writes if command[0] != b"PUBLISH"]
+    counts = collections.Counter({key: int(count or 0) for key, count in zip(keys, auditor.pipeline(*(("GET", key) for key in keys)))})
+    run.judge_counts("writes", [(request, counts[command[-1]]) for command, request in writes if command[0] != b"PUBLISH"])
+    auditor("PUBLISH", "room:1", "end")
+    with subscriber.waiting(subscriber.name + ": a message"):
+        counts.update(iter(lambda: subscriber.connection.read()[-1], b"end"))
+    run.judge_counts("messages", [(request, counts[command[-1]]) for command, request in writes if command[0] == b"PUBLISH"])
+
+
 def drawn(run: Run) -> None:
     """In each round a long command runs, and three clients send drawn commands and transactions for a few keys."""
     rng, boards = run.rng, ["board:0", "board:1", "board:2"]
@@ -299,4 +338,4 @@ def drawn(run: Run) -> None:
 
 
 WORKS: dict[str, Callable[[Run], None]] = {
-    work.__name__: work for work in (sessions, cache, leaderboards, queues, locks, databases, messages, tracking, drawn)}
+    work.__name__: work for work in (sessions, cache, leaderboards, queues, locks, databases, messages, tracking, shared, drawn)}
