@@ -178,7 +178,7 @@ static void listens(struct service *s) {
 }
 
 static void ends(struct service *s) {
-    for_all(proxy_of(s), service_stop);
+    for_all(proxy_of(s), service_abort);
 }
 
 /* --- the process --- */
@@ -207,7 +207,7 @@ static int run(struct proxy *p) {
     mem_purge_in_background(); /* else what was freed goes back with the next traffic only */
     for (unsigned i = 0; i < p->count && ok; i++)
         ok = service_start(&p->services[i], &p->owner, &p->inherited);
-    if (!ok) for_all(p, service_stop);
+    if (!ok) for_all(p, service_abort);
     for (unsigned i = 1; i < p->count && ok; i++)
         service_run_in_thread(&p->services[i]);
     if (ok) service_run(&p->services[0]);

@@ -19,8 +19,10 @@ static void on_flags_changed(struct io_waker *waker) {
     struct service_thread *st = LIST_OWNER(waker, struct service_thread, flags_changed);
     struct service *s = st->service;
     if (st->worker.thread.closing) return;
-    if (is_set(&s->stopping))
+    if (is_set(&s->aborting))
         worker_close(&st->worker);
+    else if (is_set(&s->stopping))
+        worker_stop(&st->worker);
     else if (is_set(&s->retiring))
         worker_retire(&st->worker);
     else if (st->index == 0 && __atomic_exchange_n(&s->reloading, false, __ATOMIC_SEQ_CST))
@@ -34,6 +36,9 @@ static void set_flag(struct service *s, bool *flag) {
         if (is_set(&s->service_threads[i].started)) io_waker_fire(&s->service_threads[i].flags_changed);
 }
 
+void service_abort(struct service *s) {
+    set_flag(s, &s->aborting);
+}
 void service_stop(struct service *s) {
     set_flag(s, &s->stopping);
 }
@@ -62,8 +67,7 @@ static void work(struct service_thread *st) {
     if (io == NULL) return;
     if (!st->failed && __atomic_add_fetch(&s->listening, 1, __ATOMIC_SEQ_CST) == s->options.threads)
         s->owner->listens(s);
-    if (is_set(&s->retiring)) worker_retire(w);
-    if (is_set(&s->stopping)) worker_close(w);
+    on_flags_changed(&st->flags_changed);
     struct unread_watch unread = {0};
     while (worker_turn(w))
         if (w->complete) unread_check(&unread, &w->clients);
@@ -171,7 +175,7 @@ bool service_start(struct service *s, const struct service_owner *owner, struct 
     if (failed) {
         s->joinable--;
         log_warning(s->log, "A thread cannot be started: %s", strerror(failed));
-        service_stop(s);
+        service_abort(s);
     }
     return failed == 0;
 }

@@ -23,7 +23,7 @@ struct service_thread {
 /* Callbacks to the process. Any thread of the service may call them. */
 struct service_owner {
     void (*listens)(struct service *s); /* all its threads are listening */
-    void (*ends)(struct service *s);    /* a thread has failed or was stopped */
+    void (*ends)(struct service *s);    /* a thread has failed or was aborted */
     /* The first thread has created its event loop. That of the first service handles signals. */
     void (*has_loop)(struct service *s, struct io *io);
     const char *program; /* borrowed; the path of the executable */
@@ -41,8 +41,8 @@ struct service {
     struct proxy_settings *settings; /* as loaded at startup */
     struct service_thread *service_threads;
     struct thread **threads;
-    int listening, running, joinable;   /* thread counts; `listening` and `running` are atomic */
-    bool retiring, stopping, reloading; /* atomic */
+    int listening, running, joinable;             /* thread counts; `listening` and `running` are atomic */
+    bool retiring, stopping, aborting, reloading; /* atomic */
 };
 
 /* Parses "[file] [--option value …]". On failure `message` has the reason. Call service_deinit either way. */
@@ -59,7 +59,8 @@ bool service_is_over(const struct service *s); /* all threads have stopped */
 bool service_join(struct service *s);
 
 /* These may be called from any thread. */
-void service_stop(struct service *s);   /* closes all clients at once */
+void service_abort(struct service *s);  /* closes all clients at once */
+void service_stop(struct service *s);   /* closes each client after its replies */
 void service_retire(struct service *s); /* stops accepting, and ends with the last client */
 void service_reload(struct service *s); /* reloads the configuration */
 

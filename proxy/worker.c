@@ -22,7 +22,7 @@
 #include "proxy/commands/fanout/copies.h"
 #include "proxy/commands/local/client_command.h"
 #include "proxy/commands/local/config.h"
-#include "proxy/core/retry.h"
+#include "proxy/drain.h"
 #include "proxy/handover.h"
 #include "proxy/ordering/admission/abandoned.h"
 #include "proxy/ordering/detour.h"
@@ -284,6 +284,21 @@ void worker_retire(struct worker *w) {
     if (w->clients.access) w->clients.access->is_retiring = true;
     http_server_close(w->exporter.monitoring.http);
     listeners_close(&w->listeners, LISTENERS_HAND_OVER);
+}
+
+static void drain(struct thread *t, struct retry *retry) {
+    struct worker *w = LIST_OWNER(retry, struct worker, drain);
+    if (t->closing) return;
+    w->settling |= !drain_step(&w->clients, io_now_us(t->io) - w->stopped_us);
+    retry_after(t, retry, w->drain_steps++, drain);
+}
+
+void worker_stop(struct worker *w) {
+    if (w->drain_steps || w->thread.closing) return;
+    w->stopped_us = w->requeues_awaited_us = io_now_us(w->thread.io);
+    listeners_close(&w->listeners, LISTENERS_CLOSE);
+    worker_retire(w);
+    drain(&w->thread, &w->drain);
 }
 
 /* No client is left, and none can come. Threads end together: until then each answers what others ask. */

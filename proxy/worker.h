@@ -7,6 +7,7 @@
 #include "common/net/listeners.h"
 #include "proxy/clients/client.h"
 #include "proxy/commands/core/commands.h"
+#include "proxy/core/retry.h"
 #include "proxy/core/thread.h"
 #include "proxy/exporter.h"
 #include "proxy/servers/servers.h"
@@ -25,6 +26,9 @@ struct worker {
     struct repair *repair;               /* first thread of a pool only */
     struct io_timer cron;
     int64_t ticked_us;
+    struct retry drain;   /* the next drain_step */
+    unsigned drain_steps; /* 0 until worker_stop */
+    int64_t stopped_us;
     int64_t requeues_awaited_us;      /* since when popped elements keep it from closing; 0: not yet */
     bool retiring, vacated, complete; /* complete: worker_init got to its end */
     bool settling;                    /* it closes once regional keys and popped elements are settled */
@@ -44,6 +48,8 @@ void worker_deinit(struct worker *w); /* the first thread's first */
 /* Another process listens in our place: no more clients are accepted, and the worker closes when the last has
  * gone. */
 void worker_retire(struct worker *w);
+/* An orderly stop: it retires, and ends the connections of its clients (drain.h). */
+void worker_stop(struct worker *w);
 
 /* Runs one turn. False once it was closed and has drained. */
 bool worker_turn(struct worker *w);

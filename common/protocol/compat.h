@@ -30,6 +30,7 @@
     X(NO_CURSOR, "Cursor *")                                         /* common/search/cursors.c */ \
     X(SAVING, "ERR Background save already in progress*")            /* server/persist/commands.c */ \
     X(DEMOTED, "UNBLOCKED force unblock*")                           /* server/repl/repl.c */ \
+    X(UNBLOCKED, "UNBLOCKED client unblocked*")                      /* server/exec/blocking.c */ \
     X(AWAITS_ROLE, "MASTERDOWN this server holds*")                  /* server/coordination/guard/readiness.c */ \
     X(SLOT_UNSERVED, "CLUSTERDOWN Hash slot not served*")            /* server/cluster/gate.c */ \
     X(SLOTS_UNCOVERED, "CLUSTERDOWN The cluster is down*")           /* server/cluster/gate.c */ \

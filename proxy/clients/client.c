@@ -468,7 +468,8 @@ static void choose_gathering(struct client *c, bool was_idle) {
 
 static void on_recv(struct io_stream *s, struct io_buf buf) {
     struct client *c = client_of(s);
-    if (c->flags & CLIENT_CLOSE_WHEN_SENT) {
+    if (c->flags & (CLIENT_CLOSE_WHEN_SENT | CLIENT_DRAINS)) {
+        c->flags |= CLIENT_INPUT_DROPPED;
         io_buf_return(s->io, buf);
         return;
     }

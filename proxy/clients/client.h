@@ -27,9 +27,11 @@ enum client_flags {
     CLIENT_CLOSE_WHEN_SENT = 1 << 1,
     CLIENT_EOF = 1 << 2,      /* has closed its sending side; its requests are still answered */
     CLIENT_GATHERS = 1 << 3,  /* its pipeline takes several round trips, whose replies leave together */
+    CLIENT_DRAINS = 1 << 4,   /* the proxy stops, so further input is dropped (drain.h) */
     CLIENT_READONLY = 1 << 5, /* may be served by replicas */
     CLIENT_CLOSED = 1 << 6,
     CLIENT_MID_REPLY = 1 << 7,        /* its output ends with a partial reply, so pushes must wait */
+    CLIENT_INPUT_DROPPED = 1 << 8,    /* has sent input that will not run */
     CLIENT_MONITORS = 1 << 9,         /* has sent MONITOR */
     CLIENT_MUTE = 1 << 10,            /* CLIENT REPLY OFF */
     CLIENT_SKIPS = 1 << 11,           /* CLIENT REPLY SKIP: the next command gets no reply */
@@ -63,7 +65,8 @@ enum client_wait {
     WAIT_REGIONAL,  /* regional/admission.c */
     /* From here on, a client that closes loses its input, as in Redis. */
     WAIT_CLIENT_PAUSE,
-    WAIT_USERS, /* for the first user table */
+    WAIT_USERS,   /* for the first user table */
+    WAIT_DRAINED, /* for good (drain.h) */
 };
 
 struct abandonment;

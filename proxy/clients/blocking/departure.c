@@ -104,7 +104,15 @@ void departure_check(struct client *c, struct slice reply) {
         client_close(c, false);
 }
 
+void departure_hide_unblock(struct request *r) {
+    if (r->client == NULL || !(r->client->flags & CLIENT_DRAINS) || !request_has_error(r, ERROR_UNBLOCKED))
+        return;
+    r->flags |= REQUEST_MUTE;
+    r->client->wait = WAIT_DRAINED;
+}
+
 void departure_on_reply(struct request *r) {
+    departure_hide_unblock(r);
     if (r->client && r->client->first == r) departure_check(r->client, buf_slice(&r->reply));
 }
 

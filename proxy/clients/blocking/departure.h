@@ -20,7 +20,10 @@ void departure_note_blocked(struct client *c);
 /* Call before the client's blocking command is answered with `reply`. Closes a client that has left and must
  * not be served, which puts popped elements back. */
 void departure_check(struct client *c, struct slice reply);
-/* The same, for traffic.unblocks. */
+/* Call before a blocking command is answered. If a stopping proxy has ended its wait (drain.h), the client
+ * only sees its connection close, as with Redis, and the commands behind it do not run. */
+void departure_hide_unblock(struct request *r);
+/* Both of these, for traffic.unblocks. */
 void departure_on_reply(struct request *r);
 /* Called when the client closes. */
 void departure_cancel(struct client *c);

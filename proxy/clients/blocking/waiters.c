@@ -68,6 +68,7 @@ static void finish_unserved(struct waiter *w) {
     else
         resp_null_array(reply);
     deferred_end(w->clients->thread, w->whole);
+    departure_hide_unblock(w->whole);
     finish(w);
 }
 
