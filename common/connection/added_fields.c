@@ -6,46 +6,19 @@
 
 #define SLOWLOG_ELEMENTS 6
 
-static const struct misreader {
-    const char *library;  /* LIB-NAME, up to a parenthesis */
-    const char *fixed_in; /* the first version that reads the field */
-    enum added_field field;
-} misreaders[] = {
-    {"go-redis", "9.18.0", ADDED_STREAM_IDMP},
-    {"go-redis", "9.19.0", ADDED_STREAM_NACKED},
-    {"go-redis", "9.22.0", ADDED_SLOWLOG_ARGC},
-};
-
 static const struct {
     const char *name;
-    enum added_field field;
+    enum library_quirk field;
 } named_fields[] = {
-    {"idmp-duration", ADDED_STREAM_IDMP},  {"idmp-maxsize", ADDED_STREAM_IDMP},
-    {"pids-tracked", ADDED_STREAM_IDMP},   {"iids-tracked", ADDED_STREAM_IDMP},
-    {"iids-added", ADDED_STREAM_IDMP},     {"iids-duplicates", ADDED_STREAM_IDMP},
-    {"nacked-count", ADDED_STREAM_NACKED},
+    {"idmp-duration", QUIRK_STREAM_IDMP},  {"idmp-maxsize", QUIRK_STREAM_IDMP},
+    {"pids-tracked", QUIRK_STREAM_IDMP},   {"iids-tracked", QUIRK_STREAM_IDMP},
+    {"iids-added", QUIRK_STREAM_IDMP},     {"iids-duplicates", QUIRK_STREAM_IDMP},
+    {"nacked-count", QUIRK_STREAM_NACKED},
 };
 
-/* 9.18.0-beta.1 comes before 9.18.0. So does a missing version, since all versions read the shorter reply. */
-static bool is_before(const char *version, const char *release) {
-    size_t len = strlen(release);
-    return version == NULL || strverscmp(version, release) < 0 ||
-           (strncmp(version, release, len) == 0 && version[len] == '-');
-}
-
-unsigned added_fields_misread_by(const char *lib_name, const char *lib_ver) {
-    if (lib_name == NULL) return 0;
-    struct slice library = {lib_name, strcspn(lib_name, "(")};
-    unsigned fields = 0;
-    for (size_t i = 0; i < sizeof(misreaders) / sizeof(*misreaders); i++)
-        if (slice_is(library, misreaders[i].library) && is_before(lib_ver, misreaders[i].fixed_in))
-            fields |= misreaders[i].field;
-    return fields;
-}
-
 unsigned added_fields_of(unsigned command_id) {
-    if (command_id == CMD_XINFO_STREAM) return ADDED_STREAM_IDMP | ADDED_STREAM_NACKED;
-    return command_id == CMD_SLOWLOG_GET ? ADDED_SLOWLOG_ARGC : 0;
+    if (command_id == CMD_XINFO_STREAM) return QUIRK_STREAM_IDMP | QUIRK_STREAM_NACKED;
+    return command_id == CMD_SLOWLOG_GET ? QUIRK_SLOWLOG_ARGC : 0;
 }
 
 /* --- removing them; a value of another shape, such as an error, is copied --- */
@@ -109,7 +82,7 @@ static void copy_stream_group(struct buf *out, struct slice group, unsigned fiel
 }
 
 void added_fields_remove(struct buf *out, struct slice reply, unsigned fields) {
-    if (fields & ADDED_SLOWLOG_ARGC)
+    if (fields & QUIRK_SLOWLOG_ARGC)
         copy_array(out, reply, INT64_MAX, copy_log_entry, fields);
     else
         copy_pairs(out, reply, copy_stream_group, fields);

@@ -55,6 +55,6 @@ void client_run_setinfo(struct client_names *names, const struct slice *argv, st
     }
     if (!check(argv[2], argv[3], w)) return;
     replace(is_name ? &names->lib_name : &names->lib_ver, argv[3]);
-    names->misread_fields = added_fields_misread_by(names->lib_name, names->lib_ver);
+    names->misread_fields = library_quirks(names->lib_name, names->lib_ver) & ADDED_FIELDS;
     resp_ok(w);
 }

@@ -2,6 +2,7 @@
 #ifndef TORC_CLUSTER_INT_H
 #define TORC_CLUSTER_INT_H
 
+#include "common/protocol/libraries.h"
 #include "common/slots/slot_map.h"
 #include "server/cluster/bus.h"
 #include "server/cluster/cluster.h"
@@ -143,8 +144,7 @@ bool cluster_is_on(struct call *call);
 bool cluster_orders_slot(const void *cluster, unsigned slot);
 
 static inline bool library_detects_mode(const struct cluster *c, const struct session *s) {
-    static const char name[] = "SE.Redis"; /* frameworks append their own names */
-    return strncmp(c->library_of(s), name, sizeof(name) - 1) == 0;
+    return library_quirks(c->library_of(s), NULL) & QUIRK_DETECTS_MODE;
 }
 
 #endif

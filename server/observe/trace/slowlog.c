@@ -292,7 +292,7 @@ static void cmd_get(struct call *call) {
     if (log == NULL) return;
     if (count == -1 || count > log->count) count = log->count;
     bool with_argc = call->spec->id == CMD_SLOWLOG_GET && version_announces_at_least(8, 10) &&
-                     !(call->session->misread_fields & ADDED_SLOWLOG_ARGC);
+                     !(call->session->misread_fields & QUIRK_SLOWLOG_ARGC);
     resp_array(call->reply, (size_t)count);
     LIST_FOR(it, tmp, &log->entries) {
         if (count-- <= 0) break;

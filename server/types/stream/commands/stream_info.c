@@ -123,7 +123,7 @@ static void answer_idmp(struct call *call, const struct stream *s) {
 static void answer_common(struct call *call, const struct stream *s, size_t more) {
     struct resp_writer *w = call->reply;
     bool shows_idmp =
-        (s->idmp || version_announces_at_least(8, 6)) && !(call->session->misread_fields & ADDED_STREAM_IDMP);
+        (s->idmp || version_announces_at_least(8, 6)) && !(call->session->misread_fields & QUIRK_STREAM_IDMP);
     resp_map(w, 7 + (shows_idmp ? 6 : 0) + more);
     resp_pair_int(w, "length", (int64_t)s->length);
     resp_pair_int(w, "radix-tree-keys", (int64_t)s->nodes.count);
@@ -161,7 +161,7 @@ static void answer_group(struct call *call, const struct stream *s, const struct
                          uint64_t count) {
     struct resp_writer *w = call->reply;
     bool shows_nacked = (stream_group_released(g) || version_announces_at_least(8, 8)) &&
-                        !(call->session->misread_fields & ADDED_STREAM_NACKED);
+                        !(call->session->misread_fields & QUIRK_STREAM_NACKED);
     resp_map(w, shows_nacked ? 8 : 7);
     answer_field_name(w, stream_group_name(g));
     answer_field_id(w, "last-delivered-id", g->last_id);
