@@ -9,6 +9,7 @@
 #include "common/io/sim.h"
 #include "server/cluster/only_shard.h"
 #include "server/coordination/fresh/position.h"
+#include "server/coordination/guard/safety.h"
 #include "server/dismissal.h"
 #include "server/exec/cold_values.h"
 #include "server/exec/options.h"
@@ -17,6 +18,7 @@
 #include "server/memory/lending/lending.h"
 #include "server/observe/feed_check.h"
 #include "server/pubsub/ordering.h"
+#include "server/pubsub/tail.h"
 #include "server/search/index/index.h"
 #include "server/server_int.h"
 #include <stdio.h>
@@ -238,9 +240,22 @@ static bool take_verb(void *owner, enum verb verb, struct call *call) {
     case VERB_CALLER: return s->loop.measured && slowlog_take_caller(&s->observe.slowlog, call);
     case VERB_ORDER: return ordering_add_publisher(s->pubsub, call);
     case VERB_FEED: return ordering_add_downlink(s->pubsub, call);
+    case VERB_TAIL: return tail_take_position(s->pubsub, call);
     case VERB_SUBSCRIBERS: return pubsub_take_counts(s->pubsub, call);
     default: return transactions_take_verb(&s->transactions, verb, call);
     }
+}
+
+static bool is_managed_primary(void *guard) {
+    return guard_state_is_primary(((const struct guard *)guard)->state);
+}
+
+static uint64_t stream_offset(void *guard) {
+    return safety_present_point(guard).stream_offset;
+}
+
+static uint64_t replicated_offset(void *guard, uint64_t wanted) {
+    return safety_ask_answering_replicas(guard, wanted);
 }
 
 static const char *role_of(void *owner) {
@@ -684,6 +699,8 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     s->loop.compactor = &s->compactor;
     s->loop.saving = &s->system.saving;
     pubsub_start(s->pubsub, &s->keyspace, s->exec);
+    tail_start(s->pubsub,
+               &(struct tail_parts){&s->guard, is_managed_primary, stream_offset, replicated_offset});
     observe_start(&s->observe, s->conf, s->io, s->exec);
     s->keyspace.latency = observe_latency_sink(&s->observe);
     s->system.hot_keys = &s->observe.key_sampler.keys;
@@ -769,6 +786,7 @@ void server_destroy(struct server **server) {
         aof_deinit(&s->aof);
         senders_deinit(&s->settlement.senders);
         ttl_history_deinit(&s->settlement.ttls);
+        tail_deinit(s->pubsub);
         receipts_destroy(&s->receipts);
         inherited_watches_deinit(&s->inherited_watches);
         s->pool.may_grow = NULL;

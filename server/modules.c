@@ -15,6 +15,7 @@
 #include "server/memory/disk/info.h"
 #include "server/memory/lending/lending.h"
 #include "server/observe/info/info_sections.h"
+#include "server/pubsub/tail.h"
 #include "server/search/catalog/state.h"
 #include "server/search/run/cursor_commands.h"
 #include "server/search/skipped_keys.h"
@@ -124,6 +125,7 @@ static void list_modules(struct server *s) {
         {&settlement_module, &s->settlement},
         {&loop_module, &s->loop},
         {&persist_module, &s->persist},
+        {&tail_module, s->pubsub},
         {&safety_module, &s->guard}, /* before aof and repl, which send what it asks for */
         {&aof_module, &s->aof},      /* behind the background work that writes to it */
         {&repl_module, &s->repl},
@@ -210,6 +212,7 @@ static void register_state(struct server *s) {
     state_register(ks, &move_replay_state, &s->migration.replay);
     state_register(ks, &templates_state, ks);
     state_register(ks, &disk_mark_state, &s->disk);
+    state_register(ks, &tail_state, s->pubsub);
 }
 
 static void reset_stats(void *owner) {

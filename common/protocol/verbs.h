@@ -21,6 +21,8 @@
 #define PUSH_DUE       ">2\r\n+due\r\n"       /* ends with such a number, and that reply follows */
 /* After VERB_CALLER, this follows a reply whose request was logged. It ends with a token, as a number. */
 #define PUSH_LOGGED ">2\r\n+logged\r\n"
+/* After VERB_TAIL, this precedes each message. It ends with the message's number and id, in little endian. */
+#define PUSH_NEXT ">2\r\n+next\r\n$16\r\n"
 
 /* Name; word on the wire; feature level of the first release that has it; whether it works inside EXEC; start
  * of the status reply. They are looked up in this order, so the frequent ones come first. */
@@ -28,6 +30,7 @@
     X(VERB_POSITION, "torc-position", 0, true, "POSITION ")                                                  \
     X(VERB_WRITES, "torc-writes", 1, true, "WRITES ")                                                        \
     X(VERB_SUBSCRIBERS, "torc-subscribers", 2, false, VERB_UNDERSTOOD)                                       \
+    X(VERB_TAIL, "torc-tail", 2, false, VERB_UNDERSTOOD)                                                     \
     X(VERB_COORDINATE, "torc-coordinate", 0, false, VERB_UNDERSTOOD)                                         \
     X(VERB_WATCHER, "torc-watcher", 0, false, "watcher:")                                                    \
     X(VERB_ONLY_SHARD, "torc-only-shard", 0, true, VERB_UNDERSTOOD)                                          \

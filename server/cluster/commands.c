@@ -102,7 +102,7 @@ static bool may_deliver(const struct cluster *c, const struct session *s, struct
 
 /* Subscribers at replicas get sharded messages with the replication stream. */
 static void replicate_entry(struct call *call, const struct relay_entry *e) {
-    if (e->kind != RELAY_FOREIGN || call->keyspace->paused) return;
+    if (e->kind != RELAY_FOREIGN || e->is_resent || call->keyspace->paused) return;
     unit_route(call->keyspace, false, true);
     unit_journal_before(call->keyspace, call->db, (struct slice[]){SLICE("SPUBLISH"), e->channel, e->text},
                         3);
@@ -112,11 +112,12 @@ static void replicate_entry(struct call *call, const struct relay_entry *e) {
 /* See relay.h. */
 static void take_batch(struct cluster *c, struct call *call) {
     struct fields in = {.rest = call->argv[2]};
-    unsigned slot = (unsigned)fields_number(&in, SLOTS_COUNT - 1);
+    unsigned head = (unsigned)fields_number(&in, RELAY_HAS_IDS + SLOTS_COUNT - 1), slot = head % SLOTS_COUNT;
+    bool has_ids = head >= RELAY_HAS_IDS;
     struct fields checked = in;
     struct relay_entry e;
     bool is_allowed = true, accepts = cluster_orders_slot(c, slot);
-    while (relay_entry_next(&checked, &e))
+    while (relay_entry_next(&checked, &e, has_ids))
         is_allowed &= may_deliver(c, call->session, e.channel);
     if (checked.damaged || in.rest.len == 0) {
         call_error_arity(call); /* it is a channel without a message */
@@ -127,8 +128,8 @@ static void take_batch(struct cluster *c, struct call *call) {
         return;
     }
     call->session->flags |= SESSION_PEER;
-    while (accepts && relay_entry_next(&in, &e)) {
-        bundle_take_entry(c->parts.pubsub, &e);
+    while (accepts && relay_entry_next(&in, &e, has_ids)) {
+        bundle_take_entry(c->parts.pubsub, &e, call->session);
         replicate_entry(call, &e);
     }
     resp_int(call->reply, accepts);

@@ -7,6 +7,7 @@
 #include "common/resp/resp_reply.h"
 #include "common/sites/channels.h"
 #include "server/pubsub/ordering.h"
+#include "server/pubsub/tail.h"
 
 #define RETRY_US      2000
 #define SLOW_RETRY_US 50000
@@ -21,7 +22,8 @@ struct relay_link {
     struct resp_client *client; /* owned */
     struct slot_map_member to;
     int64_t used_us, failed_us;
-    bool takes_no_batches; /* as a server of 0.3.0, whose downlinks get the copies from the bus */
+    /* What its server takes. One of 0.3.0 takes no batches, and its downlinks get the copies from the bus. */
+    enum { TAKES_IDS, TAKES_BATCHES, TAKES_COMMANDS } takes;
 };
 
 struct batch {
@@ -38,7 +40,7 @@ struct queue {
     struct relay_link *sent_on; /* NULL unless `current` is in flight */
     int64_t age_us;             /* since the last batch ended */
     int64_t checked_us, retry_us;
-    bool is_late;
+    bool is_late, has_sent_ids;
 };
 
 static int64_t now_us(const struct relay *r) {
@@ -127,13 +129,14 @@ bool relay_is_needed(const struct relay *r, unsigned slot) {
 
 static void drop_entry(struct relay *r, const struct relay_entry *e) {
     r->parts.bus->dropped++;
-    ordering_report_loss(r->parts.pubsub, e);
+    ordering_report_loss(r->parts.pubsub, e, false);
 }
 
 void relay_add(struct relay *r, unsigned slot, const struct relay_entry *e, struct durability_wait *wait) {
     struct queue *q = map_get(&r->by_slot, key_of(&slot));
     if (r->is_stopped || (q && r->bytes > BYTES_MAX && q->next.bytes.len > BYTES_MAX / r->by_slot.count)) {
         drop_entry(r, e);
+        tail_note_relayed(r->parts.pubsub, e);
         return;
     }
     if (q == NULL) {
@@ -147,9 +150,9 @@ void relay_add(struct relay *r, unsigned slot, const struct relay_entry *e, stru
     r->bytes -= q->next.bytes.len;
     if (q->next.count++ == 0) {
         q->next.first_number = r->last_number;
-        fields_put_number(&q->next.bytes, slot);
+        fields_put_number(&q->next.bytes, RELAY_HAS_IDS + slot);
     }
-    relay_entry_put(&q->next.bytes, e);
+    relay_entry_put(&q->next.bytes, e, true);
     q->next.journal_position = UINT64_MAX; /* the running script may still write */
     r->bytes += q->next.bytes.len;
     if (wait && !q->is_late) wait->positions[PROMISE_LINES + line_of(q)] = r->last_number;
@@ -159,17 +162,17 @@ void relay_add(struct relay *r, unsigned slot, const struct relay_entry *e, stru
 
 static struct fields entries_of(const struct queue *q) {
     struct fields in = {.rest = buf_slice(&q->current.bytes)};
-    fields_number(&in, SLOTS_COUNT);
+    fields_number(&in, UINT64_MAX);
     return in;
 }
 
 static void finish_batch(struct queue *q, bool is_delivered) {
     struct relay_entry e;
-    if (is_delivered)
-        q->is_late = false;
-    else
-        for (struct fields in = entries_of(q); relay_entry_next(&in, &e);)
-            drop_entry(q->relay, &e);
+    if (is_delivered) q->is_late = false;
+    for (struct fields in = entries_of(q); relay_entry_next(&in, &e, true);) {
+        if (!is_delivered) drop_entry(q->relay, &e);
+        tail_note_relayed(q->relay->parts.pubsub, &e);
+    }
     q->age_us = 0;
     batch_clear(q->relay, &q->current);
 }
@@ -178,34 +181,75 @@ static void finish_batch(struct queue *q, bool is_delivered) {
  * messages leave their bundles. */
 static void deliver_here(struct queue *q) {
     struct relay_entry e;
-    for (struct fields in = entries_of(q); relay_entry_next(&in, &e);) {
+    for (struct fields in = entries_of(q); relay_entry_next(&in, &e, true);) {
         if (e.kind != RELAY_END) e.stamp = 0;
-        bundle_take_entry(q->relay->parts.pubsub, &e);
+        bundle_take_entry(q->relay->parts.pubsub, &e, NULL);
     }
     finish_batch(q, true);
 }
 
 static void send_as_commands(struct queue *q, struct relay_link *l) {
     struct relay_entry e;
-    for (struct fields in = entries_of(q); relay_entry_next(&in, &e);)
-        if (e.kind == RELAY_FOREIGN)
+    for (struct fields in = entries_of(q); relay_entry_next(&in, &e, true);)
+        if (e.kind == RELAY_FOREIGN && !e.is_resent)
             resp_client_send_argv(l->client, (struct slice[]){SLICE("SPUBLISH"), e.channel, e.text}, 3, NULL,
                                   NULL);
     finish_batch(q, true);
+}
+
+/* The proxies may have finished the bundles of this batch, so its messages leave them. */
+static void prepare_resend(struct queue *q) {
+    struct relay_entry e;
+    struct buf again = {0};
+    fields_put_number(&again, RELAY_HAS_IDS + q->slot);
+    for (struct fields in = entries_of(q); relay_entry_next(&in, &e, true);) {
+        if (e.kind == RELAY_END) continue;
+        if (!e.is_resent) ordering_report_loss(q->relay->parts.pubsub, &e, true);
+        e.stamp = 0;
+        e.is_resent = true;
+        relay_entry_put(&again, &e, true);
+    }
+    q->relay->bytes += again.len - q->current.bytes.len;
+    buf_deinit(&q->current.bytes);
+    q->current.bytes = again;
+    if (entries_of(q).rest.len == 0) finish_batch(q, true);
 }
 
 static void on_reply(void *owner, struct slice reply) {
     struct queue *q = owner;
     struct relay_link *l = q->sent_on;
     q->sent_on = NULL;
-    if (reply.ptr == NULL || slice_eq(reply, SLICE(":1\r\n")))
+    if (reply.ptr == NULL && q->has_sent_ids)
+        prepare_resend(q);
+    else if (reply.ptr == NULL || slice_eq(reply, SLICE(":1\r\n")))
         finish_batch(q, reply.ptr != NULL);
     else if (resp_is_error(reply, ERROR_NOAUTH) || resp_is_error(reply, ERROR_NOPERM))
         l->failed_us = now_us(q->relay); /* the bus logs it; the next link logs in anew */
     else if (resp_is_error(reply, ERROR_ERR))
-        l->takes_no_batches = true;
+        l->takes = q->has_sent_ids ? TAKES_BATCHES : TAKES_COMMANDS;
     else
         q->retry_us = now_us(q->relay) + (q->is_late ? SLOW_RETRY_US : RETRY_US);
+}
+
+static void send_bytes(struct queue *q, struct relay_link *l, struct slice batch) {
+    q->sent_on = l;
+    q->has_sent_ids = l->takes == TAKES_IDS;
+    resp_client_send_argv(l->client, (struct slice[]){SLICE("CLUSTER"), SLICE("DELIVER"), batch}, 3, on_reply,
+                          q);
+}
+
+static void send_without_ids(struct queue *q, struct relay_link *l) {
+    struct relay_entry e;
+    struct buf batch = {0};
+    fields_put_number(&batch, q->slot);
+    size_t empty = batch.len;
+    for (struct fields in = entries_of(q); relay_entry_next(&in, &e, true);)
+        if (!e.is_resent) relay_entry_put(&batch, &e, false);
+    if (batch.len > empty)
+        send_bytes(q, l, buf_slice(&batch));
+    else
+        finish_batch(q, true);
+    buf_deinit(&batch);
 }
 
 static const struct slot_map_member *owner_of(const struct relay *r, unsigned slot) {
@@ -224,14 +268,12 @@ static void send_batch(struct relay *r, struct queue *q) {
     }
     if (!resp_client_is_up(l->client)) return;
     l->used_us = now_us(r);
-    if (l->takes_no_batches) {
+    if (l->takes == TAKES_COMMANDS)
         send_as_commands(q, l);
-        return;
-    }
-    q->sent_on = l;
-    resp_client_send_argv(l->client,
-                          (struct slice[]){SLICE("CLUSTER"), SLICE("DELIVER"), buf_slice(&q->current.bytes)},
-                          3, on_reply, q);
+    else if (l->takes == TAKES_BATCHES)
+        send_without_ids(q, l);
+    else
+        send_bytes(q, l, buf_slice(&q->current.bytes));
 }
 
 static void check_age(struct relay *r, struct queue *q) {
@@ -268,7 +310,7 @@ static bool advance(struct relay *r, struct queue *q) {
 }
 
 void relay_run(struct relay *r) {
-    uint64_t done[RELAY_LINES] = {r->last_number, r->last_number};
+    uint64_t done[MESSAGES_LINE] = {r->last_number, r->last_number};
     int64_t pause_us = SLOW_RETRY_US;
     LIST_EACH(struct queue, q, &r->queues, link) {
         if (!advance(r, q)) {
@@ -279,7 +321,7 @@ void relay_run(struct relay *r) {
         }
     }
     io_timer_set(r->parts.bus->io, &r->timer, now_us(r) + pause_us);
-    for (unsigned line = 0; line < RELAY_LINES; line++)
+    for (unsigned line = 0; line < MESSAGES_LINE; line++)
         durability_advance_relay(exec_durability(r->parts.exec), line, done[line]);
 }
 

@@ -6,7 +6,8 @@
  *             └──────────────── again, by the current map ───┘
  *
  * A batch is the slot and its entries (server/pubsub/relay_entry.h). A queue has one batch in flight, which
- * is taken or refused whole, so a retry reorders nothing. A batch whose reply is lost is not sent again. */
+ * is taken or refused whole, so a retry reorders nothing. A batch whose reply is lost is sent again, and
+ * proxies drop the messages whose ids they know. */
 #ifndef TORC_CLUSTER_RELAY_H
 #define TORC_CLUSTER_RELAY_H
 
@@ -14,6 +15,8 @@
 #include "common/io/io.h"
 #include "server/cluster/bus.h"
 #include "server/pubsub/bundle.h"
+
+#define RELAY_HAS_IDS SLOTS_COUNT /* is added to the slot of a batch, which older servers then refuse */
 
 /* All is borrowed. */
 struct relay_parts {

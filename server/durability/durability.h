@@ -17,9 +17,11 @@
 struct call;
 struct keyspace;
 
-/* A reply may also wait for its published messages (server/cluster/relay.h). Those lines come last. */
-#define RELAY_LINES 2
-#define WAIT_LINES  (PROMISE_LINES + RELAY_LINES)
+/* A reply may also wait for its published messages (server/cluster/relay.h), and for their replicas
+ * (server/pubsub/tail.h). Those lines come last, and their waits never fail. */
+#define MESSAGES_LINE 2
+#define RELAY_LINES   3
+#define WAIT_LINES    (PROMISE_LINES + RELAY_LINES)
 
 /* The positions that a session's replies wait for. Allocated only while there is one. */
 struct durability_wait {

@@ -28,15 +28,14 @@ enum bus_word { WORD_CHANNEL, WORD_MESSAGE, WORD_STAMP, WORD_POSITION, WORD_PART
 
 /* In bundle.held, followed by the bytes of the channel and the message. */
 struct held {
-    uint64_t position;
+    uint64_t position, id;
     size_t channel_len, message_len;
-    bool sharded;
+    bool sharded, is_journaled;
 };
 
 struct message {
     uint64_t position;
-    struct slice channel, text;
-    bool sharded;
+    struct publication p;
 };
 
 /* --- the cluster --- */
@@ -175,12 +174,12 @@ void bundles_pause(struct pubsub *ps) {
 
 /* --- publishing --- */
 
-static void hold(struct bundle *b, struct slice channel, struct slice message, bool sharded) {
-    struct held head = {b->position + 1, channel.len, message.len, sharded};
+static void hold(struct bundle *b, const struct publication *p) {
+    struct held head = {b->position + 1, p->id, p->channel.len, p->text.len, p->sharded, p->is_journaled};
     b->position += 2;
     buf_append(&b->held, &head, sizeof(head));
-    buf_append_slice(&b->held, channel);
-    buf_append_slice(&b->held, message);
+    buf_append_slice(&b->held, p->channel);
+    buf_append_slice(&b->held, p->text);
 }
 
 static bool next_held(const struct bundle *b, size_t *at, struct message *m) {
@@ -188,20 +187,45 @@ static bool next_held(const struct bundle *b, size_t *at, struct message *m) {
     if (*at == b->held.len) return false;
     memcpy(&head, b->held.ptr + *at, sizeof(head));
     const char *bytes = b->held.ptr + *at + sizeof(head);
-    *m = (struct message){
-        head.position, {bytes, head.channel_len}, {bytes + head.channel_len, head.message_len}, head.sharded};
+    *m = (struct message){head.position,
+                          {.channel = {bytes, head.channel_len},
+                           .text = {bytes + head.channel_len, head.message_len},
+                           .sharded = head.sharded,
+                           .is_journaled = head.is_journaled,
+                           .id = head.id}};
     *at += sizeof(head) + head.channel_len + head.message_len;
     return true;
 }
 
+/* The session whose reply waits for its messages, or NULL. */
+static struct session *ordered_publisher(const struct pubsub *ps) {
+    const struct session *running = exec_running_session(ps->exec);
+    return running ? map_get(&ps->ordered_publishers, pubsub_session_key(running)) : NULL;
+}
+
 static struct durability_wait *wait_of_publisher(struct pubsub *ps) {
     if (ps->bundle && ps->bundle != &ps->turn_bundle) return &ps->bundle->relay_wait;
-    const struct session *running = exec_running_session(ps->exec);
-    struct session *s = running ? map_get(&ps->ordered_publishers, pubsub_session_key(running)) : NULL;
-    if (s == NULL) return NULL;
-    exec_durability(ps->exec)->awaits_relays = true;
-    if (s->durability_wait == NULL) s->durability_wait = mem_zalloc(sizeof(*s->durability_wait));
-    return s->durability_wait;
+    struct session *s = ordered_publisher(ps);
+    return s ? pubsub_wait_of(ps, s) : NULL;
+}
+
+static struct relay_entry entry_of(const struct pubsub *ps, const struct publication *p) {
+    struct relay_entry e = {
+        .channel = p->channel, .text = p->text, .id = p->id, .is_journaled = p->is_journaled};
+    if (p->sharded) e.kind = bundles_is_foreign(ps, p->channel, true) ? RELAY_FOREIGN : RELAY_SHARDED;
+    return e;
+}
+
+/* For a message that leaves later than its request's writes. Proxies report their counts to every server. */
+static void journal_unrelayed(struct pubsub *ps, struct publication *p, size_t receivers) {
+    p->id = tail_identify(ps, p->channel, p->text);
+    p->is_journaled = receivers && ps->ordered_downlinks.count;
+    struct relay_entry e = entry_of(ps, p);
+    if (p->is_journaled) tail_add_unrelayed(ps, ordering_slot(ps, p->channel, p->sharded), &e);
+}
+
+static void note_relayed(struct pubsub *ps, const struct publication *p) {
+    tail_note_relayed(ps, &(struct relay_entry){.id = p->id, .is_journaled = p->is_journaled});
 }
 
 static void relay(struct pubsub *ps, unsigned slot, struct relay_entry *e) {
@@ -228,24 +252,29 @@ static bool needs_relay(const struct pubsub *ps, struct slice channel, bool shar
 }
 
 /* Reaches this server's subscribers, and the ordered downlinks wherever they are. */
-static size_t publish_or_relay(struct pubsub *ps, struct slice channel, struct slice message, bool sharded) {
-    if (likely(!needs_relay(ps, channel, sharded))) return pubsub_publish(ps, channel, message, sharded);
-    if (!sharded && slice_eq(channel, SLICE(HELLO_CHANNEL)))
-        return pubsub_publish_to(ps, channel, message, false, receivers_of_broadcast(ps, channel));
-    struct relay_entry e = {.kind = RELAY_PLAIN, .channel = channel, .text = message};
-    if (sharded) e.kind = bundles_is_foreign(ps, channel, true) ? RELAY_FOREIGN : RELAY_SHARDED;
-    size_t receivers = e.kind == RELAY_FOREIGN ? pubsub_proxy_count(ps, PUBSUB_SHARD, channel)
-                                               : pubsub_publish_to(ps, channel, message, sharded, TO_OTHERS);
-    relay(ps, ordering_slot(ps, channel, sharded), &e);
+static size_t publish_or_relay(struct pubsub *ps, struct publication *p) {
+    bool is_relayed = needs_relay(ps, p->channel, p->sharded);
+    if (likely(!is_relayed) || (!p->sharded && slice_eq(p->channel, SLICE(HELLO_CHANNEL)))) {
+        note_relayed(ps, p);
+        return pubsub_publish_to(ps, *p, is_relayed ? receivers_of_broadcast(ps, p->channel) : TO_ALL);
+    }
+    size_t receivers = entry_of(ps, p).kind == RELAY_FOREIGN
+                           ? pubsub_proxy_count(ps, PUBSUB_SHARD, p->channel)
+                           : pubsub_publish_to(ps, *p, TO_OTHERS);
+    if (p->id == 0) journal_unrelayed(ps, p, receivers);
+    struct relay_entry e = entry_of(ps, p);
+    relay(ps, ordering_slot(ps, p->channel, p->sharded), &e);
     return receivers;
 }
 
-size_t bundle_publish(struct pubsub *ps, struct slice channel, struct slice message, bool sharded,
-                      bool in_transaction) {
-    if (ps->cluster.forward == NULL) return pubsub_publish(ps, channel, message, sharded);
+static size_t publish_in_cluster(struct pubsub *ps, struct slice channel, struct slice message, bool sharded,
+                                 bool in_transaction) {
+    struct publication p = {.channel = channel, .text = message, .sharded = sharded};
     if (bundle_holds(ps)) {
-        hold(ps->bundle, channel, message, sharded);
-        return pubsub_count_receivers(ps, channel, sharded);
+        size_t receivers = pubsub_count_receivers(ps, channel, sharded);
+        journal_unrelayed(ps, &p, receivers);
+        hold(ps->bundle, &p);
+        return receivers;
     }
     /* In a bundle, a pipelined command could overtake the one before it, which is still being relayed. */
     if (!in_transaction && ps->bundle && needs_relay(ps, channel, sharded)) bundles_end_turn(ps);
@@ -256,13 +285,25 @@ size_t bundle_publish(struct pubsub *ps, struct slice channel, struct slice mess
         ps->bundle->position = FIRST_POSITION;
         ps->bundle->has_part = downlinks_subscribe(ps);
     }
-    size_t receivers = publish_or_relay(ps, channel, message, sharded);
+    size_t receivers = publish_or_relay(ps, &p);
     if (sharded) return receivers;
     if (ps->bundle == &ps->turn_bundle)
-        hold(ps->bundle, channel, message, false);
+        hold(ps->bundle, &p);
     else
         ps->cluster.forward(ps->cluster.owner, (struct slice[]){channel, message, SLICE("")},
                             bundles_can_relay(ps) ? WORD_POSITION : WORD_STAMP);
+    return receivers;
+}
+
+size_t bundle_publish(struct pubsub *ps, struct slice channel, struct slice message, bool sharded,
+                      bool in_transaction) {
+    tail_follow_role(ps);
+    uint64_t journaled = ps->journaled_messages;
+    size_t receivers = ps->cluster.forward ? publish_in_cluster(ps, channel, message, sharded, in_transaction)
+                                           : pubsub_publish(ps, channel, message, sharded);
+    struct session *s =
+        ps->journaled_messages != journaled && !bundle_holds(ps) ? ordered_publisher(ps) : NULL;
+    if (s) tail_await_replicas(ps, s);
     return receivers;
 }
 
@@ -274,36 +315,44 @@ static size_t publish_in(struct pubsub *ps, struct bundle *part, const struct me
     struct bundle *outer = ps->bundle;
     if (part) see_stamp(ps, part->stamp);
     ps->bundle = part;
-    size_t receivers = pubsub_publish_to(ps, m->channel, m->text, m->sharded, to);
+    size_t receivers = pubsub_publish_to(ps, m->p, to);
     ps->bundle = outer;
     return receivers;
 }
 
 size_t bundle_deliver(struct pubsub *ps, const struct slice *words, int count) {
     struct bundle part = {.has_part = true, .is_relayed = true};
-    struct message m = {.channel = words[WORD_CHANNEL], .text = words[WORD_MESSAGE]};
+    struct message m = {.p = {.channel = words[WORD_CHANNEL], .text = words[WORD_MESSAGE]}};
+    tail_follow_role(ps);
     bool is_part = count == BUS_WORDS &&
                    num_parse_uint64(words[WORD_STAMP].ptr, words[WORD_STAMP].len, &part.stamp) &&
                    num_parse_uint64(words[WORD_POSITION].ptr, words[WORD_POSITION].len, &part.position) &&
                    part.stamp < STAMP_MAX && part.position <= INT64_MAX;
     bool sender_relays = count == WORD_POSITION || part.position >= FIRST_POSITION;
-    enum receivers to = sender_relays ? TO_OTHERS : receivers_of_broadcast(ps, m.channel);
-    if (!is_part || ps->downlinks.count == 0 || other_owner(shards_of(ps), m.channel) != SLOT_MAP_NONE)
-        return pubsub_publish_to(ps, m.channel, m.text, false, to);
+    enum receivers to = sender_relays ? TO_OTHERS : receivers_of_broadcast(ps, m.p.channel);
+    if (!is_part || ps->downlinks.count == 0 || other_owner(shards_of(ps), m.p.channel) != SLOT_MAP_NONE)
+        return pubsub_publish_to(ps, m.p, to);
     if (to == TO_ALL) publish_in(ps, NULL, &m, TO_ORDERED_DOWNLINKS);
     size_t receivers = publish_in(ps, &part, &m, TO_OTHERS);
     if (words[WORD_PARTS].len) end_part(ps, &part, words[WORD_PARTS], TO_OTHERS);
     return receivers;
 }
 
-void bundle_take_entry(struct pubsub *ps, const struct relay_entry *e) {
+void bundle_take_entry(struct pubsub *ps, const struct relay_entry *e, struct session *sender) {
     struct bundle part = {.stamp = e->stamp, .position = e->position, .has_part = true, .is_relayed = true};
-    struct message m = {.channel = e->channel, .text = e->text, .sharded = e->kind != RELAY_PLAIN};
+    struct message m = {.p = {.channel = e->channel,
+                              .text = e->text,
+                              .sharded = e->kind != RELAY_PLAIN,
+                              .is_resent = e->is_resent,
+                              .id = e->id}};
+    tail_follow_role(ps);
+    uint64_t journaled = ps->journaled_messages;
     if (e->kind == RELAY_END)
         end_part(ps, &part, e->text, TO_ORDERED_DOWNLINKS);
     else
         publish_in(ps, e->stamp ? &part : NULL, &m, TO_ORDERED_DOWNLINKS);
     if (e->kind == RELAY_FOREIGN) publish_in(ps, NULL, &m, TO_OTHERS);
+    if (sender && ps->journaled_messages != journaled) tail_await_replicas(ps, sender);
 }
 
 /* --- ending --- */
@@ -313,7 +362,7 @@ void bundle_add_participant(struct bundle *b, const char *shard) {
 }
 
 static uint16_t relaying_shard(struct shards s, const struct message *m) {
-    return m->sharded ? SLOT_MAP_NONE : other_owner(s, m->channel);
+    return m->p.sharded ? SLOT_MAP_NONE : other_owner(s, m->p.channel);
 }
 
 /* Adds the relayed parts, and counts the messages of each shard. */
@@ -333,8 +382,8 @@ static bool has_several_parts(const struct bundle *b) {
 static void forward(struct pubsub *ps, struct bundle *b, const struct message *m, bool is_part,
                     bool is_last) {
     char stamp[NUM_INT64_CHARS_MAX], position[NUM_INT64_CHARS_MAX];
-    const struct slice words[BUS_WORDS] = {m->channel,
-                                           m->text,
+    const struct slice words[BUS_WORDS] = {m->p.channel,
+                                           m->p.text,
                                            {stamp, num_format_uint64(stamp, b->stamp)},
                                            {position, num_format_uint64(position, m->position)},
                                            is_last ? buf_slice(&b->parts) : SLICE("")};
@@ -347,7 +396,7 @@ static void publish_held(struct pubsub *ps, struct bundle *b) {
     ps->bundle = b;
     for (size_t at = 0; next_held(b, &at, &m);) {
         b->position = m.position;
-        publish_or_relay(ps, m.channel, m.text, m.sharded);
+        publish_or_relay(ps, &m.p);
     }
     ps->bundle = outer;
 }
@@ -361,7 +410,7 @@ static void forward_held(struct pubsub *ps, struct bundle *b, struct shards s) {
     for (size_t at = 0; next_held(b, &at, &m);) {
         uint16_t shard = relaying_shard(s, &m);
         bool is_part = merges && shard != SLOT_MAP_NONE;
-        if (!m.sharded) forward(ps, b, &m, is_part, is_part && --left[shard] == 0);
+        if (!m.p.sharded) forward(ps, b, &m, is_part, is_part && --left[shard] == 0);
     }
     buf_deinit(&b->held);
 }
@@ -380,8 +429,10 @@ void bundle_end(struct pubsub *ps, struct bundle *b) {
     if (b->held.len) forward_held(ps, b, s);
     struct slice parts = b->parts.len ? buf_slice(&b->parts) : SLICE("");
     if (b->has_ordered_part)
-        ps->cluster.relay(ps->cluster.owner, b->ordered_slot,
-                          &(struct relay_entry){RELAY_END, b->stamp, 0, SLICE(""), parts}, NULL);
+        ps->cluster.relay(
+            ps->cluster.owner, b->ordered_slot,
+            &(struct relay_entry){.kind = RELAY_END, .stamp = b->stamp, .channel = SLICE(""), .text = parts},
+            NULL);
     b->has_ordered_part = false;
     if (b->has_part) end_part(ps, b, parts, TO_ALL);
 }
@@ -411,7 +462,10 @@ bool bundle_awaits_relay(const struct pubsub *ps, const struct bundle *b) {
 }
 
 void bundle_deinit(struct pubsub *ps, struct bundle *b) {
+    struct message m;
     if (ps->bundle == b) ps->bundle = NULL;
+    for (size_t at = 0; b->holds && next_held(b, &at, &m);)
+        note_relayed(ps, &m.p);
     if (b->has_part) {
         begin_mark(ps, b, "bundle-cancel", 3);
         push_mark_to_downlinks(ps, TO_ALL);

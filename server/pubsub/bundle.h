@@ -63,8 +63,9 @@ struct bundle_cluster {
 void bundles_start(struct pubsub *ps, const struct bundle_cluster *cluster);
 /* Publishes what another server has forwarded: at least a channel and a message. Returns the receivers. */
 size_t bundle_deliver(struct pubsub *ps, const struct slice *words, int count);
-void bundle_take_entry(struct pubsub *ps, const struct relay_entry *e); /* at the end of the relay */
-void bundles_end_turn(struct pubsub *ps);                               /* before replies leave */
+/* At the end of the relay. The reply to `sender`, which may be NULL, waits as that to a PUBLISH does. */
+void bundle_take_entry(struct pubsub *ps, const struct relay_entry *e, struct session *sender);
+void bundles_end_turn(struct pubsub *ps);                        /* before replies leave */
 bool bundles_add_downlink(struct pubsub *ps, struct call *call); /* answers VERB_BUNDLES, or returns false */
 
 /* The logical clock, or 0 if no proxy can receive a keyspace event or a sharded message from this server. */

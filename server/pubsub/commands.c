@@ -168,7 +168,7 @@ static size_t count_own_share(const struct pubsub *ps, enum pubsub_kind kind, st
     if (count == 0 || ps->ordered_downlinks.count == 0 || (!sharded && channels_is_event(name))) return count;
     const struct channel *ch = map_get(&ps->kinds[kind].names, name);
     LIST_EACH(const struct subscription, sub, &ch->subscriptions, in_channel) {
-        count -= sub->is_ordered && !pubsub_reports_counts(sub->session);
+        count -= sub->downlink && !pubsub_reports_counts(sub->session);
     }
     return count;
 }

@@ -144,7 +144,10 @@ static void publish_subkeys(struct pubsub *ps, const struct change *change, stru
 static void changed(void *owner, const struct change *change) {
     struct pubsub *ps = owner;
     if (change->event == NULL) return;
-    if (pubsub_count(ps, PUBSUB_CHANNEL) + pubsub_count(ps, PUBSUB_PATTERN) == 0) return;
+    tail_follow_role(ps);
+    if (pubsub_count(ps, PUBSUB_CHANNEL) + pubsub_count(ps, PUBSUB_PATTERN) == 0 &&
+        !ps->tail.may_lack_downlinks)
+        return;
     struct buf channel = {0};
     if (ps->notify & NOTIFY_KEYSPACE) {
         buf_printf(&channel, "__keyspace@%d__:", change->db->index);

@@ -6,11 +6,6 @@
 #include "server/pubsub/pubsub_int.h"
 #include <inttypes.h>
 
-struct ordered_downlink {
-    struct session *session;
-    uint64_t move_id; /* the last move at whose target its proxy has subscribed */
-};
-
 bool ordering_add_publisher(struct pubsub *ps, struct call *call) {
     map_put(&ps->ordered_publishers, pubsub_session_key(call->session), call->session);
     resp_simple(call->reply, VERB_UNDERSTOOD);
@@ -31,38 +26,40 @@ bool ordering_add_downlink(struct pubsub *ps, struct call *call) {
         return false;
     if (downlink == NULL) {
         downlink = mem_alloc(sizeof(*downlink));
+        *downlink = (struct ordered_downlink){.session = call->session};
         map_put(&ps->ordered_downlinks, pubsub_session_key(call->session), downlink);
         encode_role(ps, "");
         resp_raw(call->reply, ps->mark.ptr, ps->mark.len);
     }
-    *downlink = (struct ordered_downlink){call->session, move_id};
+    downlink->move_id = move_id;
     resp_simple(call->reply, VERB_UNDERSTOOD);
     return true;
 }
 
-static void push_mark(struct pubsub *ps) {
+static void push_mark(struct pubsub *ps, bool spares_numbered) {
     const struct session *running = exec_running_session(ps->exec);
     struct slice key;
     void *value;
     for (size_t cursor = 0; map_next(&ps->ordered_downlinks, &cursor, &key, &value);) {
         const struct ordered_downlink *downlink = value;
-        if (downlink->session != running) pubsub_push(downlink->session, running, &ps->mark);
+        if (downlink->session != running && !(spares_numbered && downlink->takes_numbers))
+            pubsub_push(downlink->session, running, &ps->mark);
     }
 }
 
 void ordering_announce(struct pubsub *ps, uint64_t version, const char *predecessor) {
     ps->role_version = version;
     encode_role(ps, predecessor);
-    push_mark(ps);
+    push_mark(ps, false);
 }
 
-void ordering_report_loss(struct pubsub *ps, const struct relay_entry *e) {
+void ordering_report_loss(struct pubsub *ps, const struct relay_entry *e, bool will_be_resent) {
     if (e->kind == RELAY_END) return;
     buf_clear(&ps->mark);
     buf_printf(&ps->mark, ">3\r\n+lost\r\n:%d\r\n$%zu\r\n", e->kind != RELAY_PLAIN, e->channel.len);
     buf_append_slice(&ps->mark, e->channel);
     buf_append_str(&ps->mark, "\r\n");
-    push_mark(ps);
+    push_mark(ps, will_be_resent);
 }
 
 bool ordering_downlinks_follow(const struct pubsub *ps, uint64_t move_id) {

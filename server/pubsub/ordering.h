@@ -23,7 +23,8 @@ bool ordering_add_publisher(struct pubsub *ps, struct call *call);
 bool ordering_add_downlink(struct pubsub *ps, struct call *call);
 
 void ordering_announce(struct pubsub *ps, uint64_t version, const char *predecessor);
-void ordering_report_loss(struct pubsub *ps, const struct relay_entry *e);
+/* A message that `will_be_resent` is lost only for downlinks without numbers (tail.h). */
+void ordering_report_loss(struct pubsub *ps, const struct relay_entry *e, bool will_be_resent);
 /* Whether the proxies of all ordered downlinks have subscribed at the target of this move. */
 bool ordering_downlinks_follow(const struct pubsub *ps, uint64_t move_id);
 

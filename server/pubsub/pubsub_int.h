@@ -6,6 +6,7 @@
 #include "common/base/map.h"
 #include "server/keyspace/request/unit.h"
 #include "server/pubsub/bundle.h"
+#include "server/pubsub/tail.h"
 
 /* A name with subscribers: gone with the last of them. */
 struct channel {
@@ -17,11 +18,20 @@ struct channel {
     char name[];
 };
 
+struct ordered_downlink {
+    struct session *session;
+    uint64_t move_id; /* the last move at whose target its proxy has subscribed */
+    /* See tail.h. */
+    bool takes_numbers, has_position;
+    bool has_resumed;  /* in this term; until then, its messages wait in the tail */
+    uint64_t position; /* that its proxy has told last; 0: it has heard nothing of this shard */
+};
+
 struct subscription {
     struct link in_channel, in_member;
-    struct channel *channel; /* borrowed */
-    struct session *session; /* borrowed */
-    bool is_ordered;         /* the session is an ordered downlink */
+    struct channel *channel;                 /* borrowed */
+    struct session *session;                 /* borrowed */
+    const struct ordered_downlink *downlink; /* borrowed; NULL unless the session is one */
 };
 
 struct pubsub_member {
@@ -54,16 +64,29 @@ struct pubsub {
     struct map ordered_downlinks;  /* id → struct ordered_downlink, owned */
     struct map ordered_publishers; /* id → session, of those whose replies wait for the relay */
     uint64_t role_version;         /* of the last ordering_announce */
+    struct tail tail;
+    uint64_t journaled_messages; /* grows whenever the tail journals one */
 };
 
 static inline struct slice pubsub_session_key(const struct session *s) {
     return (struct slice){(const char *)&s->id, sizeof(s->id)};
 }
 
+/* A message on its way to the subscribers. */
+struct publication {
+    struct slice channel, text;
+    bool sharded;
+    bool is_journaled, is_resent; /* as in struct relay_entry */
+    uint64_t id, number;          /* see tail.h; 0: it has none yet */
+};
+
 enum receivers { TO_ORDERED_DOWNLINKS = 1, TO_OTHERS = 2, TO_ALL = TO_ORDERED_DOWNLINKS | TO_OTHERS };
 /* Like pubsub_publish, and also counts the subscribers that it leaves out. */
-size_t pubsub_publish_to(struct pubsub *ps, struct slice channel, struct slice message, bool sharded,
-                         enum receivers to);
+size_t pubsub_publish_to(struct pubsub *ps, struct publication p, enum receivers to);
+/* Pushes a message of the tail to one downlink, for each of its subscriptions that matches. */
+void pubsub_push_again(struct pubsub *ps, struct session *s, struct publication *p);
+/* What the session's next reply waits for. */
+struct durability_wait *pubsub_wait_of(struct pubsub *ps, struct session *s);
 
 static inline struct slice channel_name(const struct channel *ch) {
     return (struct slice){ch->name, ch->name_len};
@@ -84,6 +107,19 @@ void pubsub_push(struct session *s, const struct session *running, const struct 
 
 /* The part of pubsub_subscribers that downlinks have reported. */
 size_t pubsub_proxy_count(const struct pubsub *ps, enum pubsub_kind kind, struct slice name);
+
+/* --- tail.c --- */
+/* Begins or ends a term. Call it before publishing. */
+void tail_follow_role(struct pubsub *ps);
+void tail_note_lost_downlink(struct pubsub *ps);
+/* The id of the next message of the running request. */
+uint64_t tail_identify(struct pubsub *ps, struct slice channel, struct slice text);
+/* The push that must precede the message. It gives the message its number. `pattern` may have no pointer. */
+const struct buf *tail_mark(struct pubsub *ps, struct publication *p, struct slice pattern);
+/* After the pushes, for a message with a number, or for any while the server may lack downlinks. */
+void tail_add(struct pubsub *ps, struct publication *p);
+/* Until tail_note_relayed, a successor of this server would relay the message. */
+void tail_add_unrelayed(struct pubsub *ps, unsigned slot, const struct relay_entry *e);
 
 /* --- bundle.c --- */
 static inline bool bundle_holds(const struct pubsub *ps) {

@@ -15,6 +15,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/kernels/glob.h"
+#include "common/protocol/own_requests.h"
 #include "common/protocol/verbs.h"
 #include "server/keyspace/request/call.h"
 #include "server/pubsub/pubsub_int.h"
@@ -105,13 +106,17 @@ static size_t subscription_bytes(const struct subscription *sub) {
     return sizeof(*sub) + sub->channel->name_len + 2 * sizeof(void *);
 }
 
+static struct ordered_downlink *downlink_of(const struct pubsub *ps, const struct session *s) {
+    return ps->ordered_downlinks.count ? map_get(&ps->ordered_downlinks, pubsub_session_key(s)) : NULL;
+}
+
 bool pubsub_subscribe(struct pubsub *ps, struct session *s, enum pubsub_kind kind, struct slice name) {
     struct pubsub_member *m = member_of(ps, s);
     if (map_get(&m->names[kind], name)) return false;
     struct subscription *sub = mem_alloc(sizeof(*sub));
     sub->channel = channel_of(ps, kind, name);
     sub->session = s;
-    sub->is_ordered = pubsub_is_ordered_downlink(ps, s);
+    sub->downlink = downlink_of(ps, s);
     sub->channel->count++;
     sub->channel->reporting += pubsub_reports_counts(s);
     list_append(&sub->channel->subscriptions, &sub->in_channel);
@@ -221,7 +226,10 @@ static void forget_counts(struct pubsub *ps, struct pubsub_member *m) {
 void pubsub_session_gone(struct pubsub *ps, struct session *s) {
     struct pubsub_member *m = s->pubsub;
     bundles_session_gone(ps, s);
-    if (ps->ordered_downlinks.count) mem_free(map_remove(&ps->ordered_downlinks, pubsub_session_key(s)));
+    if (downlink_of(ps, s)) {
+        mem_free(map_remove(&ps->ordered_downlinks, pubsub_session_key(s)));
+        tail_note_lost_downlink(ps);
+    }
     if (ps->ordered_publishers.count) map_remove(&ps->ordered_publishers, pubsub_session_key(s));
     if (m == NULL) return;
     for (int k = 0; k < PUBSUB_KINDS; k++)
@@ -234,7 +242,7 @@ void pubsub_session_gone(struct pubsub *ps, struct session *s) {
 }
 
 bool pubsub_is_ordered_downlink(const struct pubsub *ps, const struct session *s) {
-    return ps->ordered_downlinks.count && map_get(&ps->ordered_downlinks, pubsub_session_key(s));
+    return downlink_of(ps, s) != NULL;
 }
 
 /* --- counts --- */
@@ -312,38 +320,73 @@ void pubsub_push(struct session *s, const struct session *running, const struct 
     if (likely(s != running)) session_output_pending(s);
 }
 
-static void push_all(struct pubsub *ps, struct channel *ch, enum receivers to) {
+static void encode_message(struct pubsub *ps, const struct publication *p, struct slice pattern) {
+    const char *header = pattern.ptr  ? "*4\r\n$8\r\npmessage\r\n"
+                         : p->sharded ? "*3\r\n$8\r\nsmessage\r\n"
+                                      : "*3\r\n$7\r\nmessage\r\n";
+    encode(ps, header, pattern, p->channel, p->text);
+}
+
+/* The sentinels publish all the time, and a proxy's clients need none of that again. */
+static bool is_numbered(const struct pubsub *ps, const struct publication *p) {
+    return ps->tail.term_start && !slice_eq(p->channel, SLICE(HELLO_CHANNEL));
+}
+
+static void push_all(struct pubsub *ps, struct channel *ch, struct publication *p, struct slice pattern,
+                     enum receivers to) {
     const struct session *running = ps->exec ? exec_running_session(ps->exec) : NULL;
+    const struct buf *number = NULL;
+    encode_message(ps, p, pattern);
     LIST_FOR(it, tmp, &ch->subscriptions) {
         const struct subscription *sub = LIST_OWNER(it, struct subscription, in_channel);
+        const struct ordered_downlink *d = sub->downlink;
         struct session *s = sub->session;
-        if (sub->is_ordered ? !(to & TO_ORDERED_DOWNLINKS) || ps->keyspace->follows : !(to & TO_OTHERS))
+        if (d ? !(to & TO_ORDERED_DOWNLINKS) || ps->keyspace->follows : !(to & TO_OTHERS)) continue;
+        if (d && d->takes_numbers && is_numbered(ps, p)) {
+            if (number == NULL) number = tail_mark(ps, p, pattern);
+            if (!d->has_resumed) continue;
+            pubsub_push(s, running, number);
+        } else if (p->is_resent) {
             continue;
+        }
         const struct buf *mark = unlikely(ps->bundle != NULL) ? bundle_mark_for(ps, s) : NULL;
         if (mark) pubsub_push(s, running, mark);
         pubsub_push(s, running, &ps->message);
     }
 }
 
-static size_t publish(struct pubsub *ps, struct slice channel, struct slice message, bool sharded,
-                      enum receivers to) {
-    enum pubsub_kind kind = sharded ? PUBSUB_SHARD : PUBSUB_CHANNEL;
-    struct channel *ch = ps->kinds[kind].names.count ? map_get(&ps->kinds[kind].names, channel) : NULL;
-    size_t receivers = count_clients(ps, kind, channel, ch);
-    if (ch) {
-        encode(ps, sharded ? "*3\r\n$8\r\nsmessage\r\n" : "*3\r\n$7\r\nmessage\r\n", (struct slice){0},
-               channel, message);
-        push_all(ps, ch, to);
-    }
-    if (sharded) return receivers;
+static size_t publish(struct pubsub *ps, struct publication *p, enum receivers to) {
+    enum pubsub_kind kind = p->sharded ? PUBSUB_SHARD : PUBSUB_CHANNEL;
+    struct channel *ch = ps->kinds[kind].names.count ? map_get(&ps->kinds[kind].names, p->channel) : NULL;
+    size_t receivers = count_clients(ps, kind, p->channel, ch);
+    if (ch) push_all(ps, ch, p, (struct slice){0}, to);
+    if (p->sharded) return receivers;
     LIST_FOR(it, tmp, &ps->kinds[PUBSUB_PATTERN].all) {
         struct channel *pattern = LIST_OWNER(it, struct channel, link);
-        if (!glob_match(pattern->name, pattern->name_len, channel.ptr, channel.len, false)) continue;
-        encode(ps, "*4\r\n$8\r\npmessage\r\n", channel_name(pattern), channel, message);
-        push_all(ps, pattern, to);
+        if (!glob_match(pattern->name, pattern->name_len, p->channel.ptr, p->channel.len, false)) continue;
+        push_all(ps, pattern, p, channel_name(pattern), to);
         receivers += count_clients(ps, PUBSUB_PATTERN, channel_name(pattern), pattern);
     }
     return receivers;
+}
+
+static void push_numbered(struct pubsub *ps, struct session *s, struct publication *p, struct slice pattern) {
+    encode_message(ps, p, pattern);
+    pubsub_push(s, NULL, tail_mark(ps, p, pattern));
+    pubsub_push(s, NULL, &ps->message);
+    buf_recycle(&ps->message);
+}
+
+void pubsub_push_again(struct pubsub *ps, struct session *s, struct publication *p) {
+    if (s->pubsub == NULL) return;
+    if (map_get(&s->pubsub->names[p->sharded ? PUBSUB_SHARD : PUBSUB_CHANNEL], p->channel))
+        push_numbered(ps, s, p, (struct slice){0});
+    if (p->sharded) return;
+    LIST_EACH(const struct subscription, sub, &s->pubsub->order[PUBSUB_PATTERN], in_member) {
+        struct slice pattern = channel_name(sub->channel);
+        if (glob_match(pattern.ptr, pattern.len, p->channel.ptr, p->channel.len, false))
+            push_numbered(ps, s, p, pattern);
+    }
 }
 
 size_t pubsub_count_receivers(const struct pubsub *ps, struct slice channel, bool sharded) {
@@ -358,14 +401,22 @@ size_t pubsub_count_receivers(const struct pubsub *ps, struct slice channel, boo
 }
 
 size_t pubsub_publish(struct pubsub *ps, struct slice channel, struct slice message, bool sharded) {
-    return pubsub_publish_to(ps, channel, message, sharded, TO_ALL);
+    return pubsub_publish_to(
+        ps, (struct publication){.channel = channel, .text = message, .sharded = sharded}, TO_ALL);
 }
 
-size_t pubsub_publish_to(struct pubsub *ps, struct slice channel, struct slice message, bool sharded,
-                         enum receivers to) {
-    size_t receivers = publish(ps, channel, message, sharded, to);
+size_t pubsub_publish_to(struct pubsub *ps, struct publication p, enum receivers to) {
+    size_t receivers = publish(ps, &p, to);
     buf_recycle(&ps->message);
+    if (p.number || (ps->tail.may_lack_downlinks && to & TO_ORDERED_DOWNLINKS && is_numbered(ps, &p)))
+        tail_add(ps, &p);
     return receivers;
+}
+
+struct durability_wait *pubsub_wait_of(struct pubsub *ps, struct session *s) {
+    exec_durability(ps->exec)->awaits_relays = true;
+    if (s->durability_wait == NULL) s->durability_wait = mem_zalloc(sizeof(*s->durability_wait));
+    return s->durability_wait;
 }
 
 /* `left` is what the receiver has left of sharded channels, so each is encoded for itself. */
@@ -388,7 +439,7 @@ size_t pubsub_drop_sharded(struct pubsub *ps, bool (*lost)(void *owner, struct s
             struct subscription *sub = LIST_OWNER(it, struct subscription, in_channel);
             struct session *s = sub->session;
             it = it->next;
-            if (sub->is_ordered) continue;
+            if (sub->downlink) continue;
             push_unsubscribed(ps, s, channel_name(ch), s->pubsub->names[PUBSUB_SHARD].count - 1);
             drop(ps, PUBSUB_SHARD, sub);
             member_release(s);

@@ -13,10 +13,14 @@ struct relay_entry {
     } kind;
     uint64_t stamp, position; /* as in bundle.h; the stamp is 0 outside a bundle */
     struct slice channel, text;
+    /* Servers up to 0.5.0 have entries without ids, which lack these (tail.h): */
+    uint64_t id;
+    bool is_journaled; /* the sender's successor would relay it again */
+    bool is_resent;    /* it may have been delivered, so it is only for proxies that know its id */
 };
 
-void relay_entry_put(struct buf *batch, const struct relay_entry *e);
+void relay_entry_put(struct buf *batch, const struct relay_entry *e, bool has_id);
 /* Returns false at the end of the batch, or if it is damaged. The entry borrows from it. */
-bool relay_entry_next(struct fields *batch, struct relay_entry *e);
+bool relay_entry_next(struct fields *batch, struct relay_entry *e, bool has_id);
 
 #endif

@@ -26,6 +26,8 @@ def test_each_verb_gets_its_declared_answer(sandbox, request, release):
             answer = "OK"
         connection = server.connect()
         connection.run("HELLO", 3)
+        if word == "torc-tail":
+            connection.run("CLIENT", "CAPA", "torc-feed", 0)
         connection.run("MULTI")
         connection.run(*words)
         assert connection.run("EXEC")[0].decode().startswith(answer if works_in_exec == "true" else "OK"), word

@@ -134,6 +134,12 @@ const struct record_member *safety_absent_replica(const struct guard *g) {
     return record_acks(g->group) && present >= record_acks(g->group) ? NULL : absent;
 }
 
+uint64_t safety_ask_answering_replicas(const struct guard *g, uint64_t offset) {
+    uint64_t reached = record_acks(g->group) && !safety_absent_replica(g) ? required_offset(g) : 0;
+    if (reached && reached < offset) replicas_request_acks(&g->parts.repl->replicas);
+    return reached ? reached : UINT64_MAX;
+}
+
 /* --- the levels --- */
 
 bool safety_is_reached(const struct guard *g, struct write_point point, enum safety_level level) {

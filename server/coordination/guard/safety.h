@@ -41,6 +41,9 @@ bool safety_snapshot_fails(const struct guard *g); /* the same, or the last snap
 
 /* A member that SAFE_FROM_FAILOVER needs, and that is not linked or does not answer; or NULL. */
 const struct record_member *safety_absent_replica(const struct guard *g);
+/* Asks the replicas to acknowledge `offset`. Returns the offset that `acks` of them have, or UINT64_MAX if
+ * fewer answer. */
+uint64_t safety_ask_answering_replicas(const struct guard *g, uint64_t offset);
 bool safety_in_full_sync(const struct guard *g); /* of a replica outside the standby site */
 /* Bytes that the slowest replica or the journal is behind. SAFETY_FAR_BEHIND during a full sync, or
  * without a quorum. */

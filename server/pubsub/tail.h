@@ -1,0 +1,73 @@
+/* The tail: a shard's latest messages, from which a new primary gives each proxy what it has missed
+ * (docs/internals/messages.md).
+ *
+ *      primary ── next 7, message ────────────────────────────────► downlink ── position 8 ─┐
+ *         └────── PING "torc-message …" ─► replica's tail ◄── VERB_TAIL 8 ──────────────────┘
+ *                                              └─ once it is the primary: resume, and all from 8 on
+ *
+ * A *term* is the time in which one process is the primary. Its numbers are above those of all earlier terms.
+ * An ordered downlink that has sent VERB_TAIL gets these pushes:
+ *
+ *      resume  complete-from  term-start  since    before any message of a term
+ *      next    <number and id, 8 bytes each>       before each message
+ *      until   number                              the downlink has all messages below this number
+ *
+ * The tail lacks nothing from `complete-from` on. The downlink has had its subscriptions from `since` on.
+ * Every attempt to publish a message gives it the same id, but a new number. */
+#ifndef TORC_PUBSUB_TAIL_H
+#define TORC_PUBSUB_TAIL_H
+
+#include "server/keyspace/state/registry.h"
+#include "server/pubsub/pubsub.h"
+#include "server/pubsub/relay_entry.h"
+
+/* What the tail needs of the server. All is borrowed. */
+struct tail_parts {
+    void *owner;
+    bool (*is_primary)(void *owner); /* of a group that sentinels manage */
+    uint64_t (*stream_offset)(void *owner);
+    /* The offset that `acks` replicas have, or UINT64_MAX if too few answer. Asks them for `wanted`. */
+    uint64_t (*replicated_offset)(void *owner, uint64_t wanted);
+};
+
+/* Embed it, zero-initialised. */
+struct tail {
+    struct tail_parts parts;
+    struct buf older, newer; /* records, each after its length */
+    uint64_t newer_from;     /* all numbers in `older` are below this one, unless it is 0 */
+    unsigned newer_seconds;
+    size_t booked_bytes;
+    uint64_t next, complete_from, journaled_until;
+
+    /* Of the current term: */
+    uint64_t term_start;     /* 0: this server is not the primary */
+    unsigned grace_seconds;  /* for which it keeps messages without a subscriber, as downlinks may follow */
+    bool may_lack_downlinks; /* so a message without a subscriber may be a gap for some proxy, */
+    bool has_journaled_gap;  /* which the journal says once */
+    size_t unannounced_bytes;
+
+    /* Messages whose relay has not finished at the primary. Only its successor has any. */
+    struct link unrelayed;
+    struct map unrelayed_by_id;
+    size_t unrelayed_bytes;
+    struct buf relayed_ids; /* for the next record */
+
+    uint64_t request, messages_of_request;
+    uint64_t wait_base, awaited; /* a position on the line of messages is the base plus a stream offset */
+    struct buf record, push;     /* scratch space */
+};
+
+void tail_start(struct pubsub *ps, const struct tail_parts *parts);
+void tail_deinit(struct pubsub *ps);                           /* before the keyspace */
+bool tail_take_position(struct pubsub *ps, struct call *call); /* answers VERB_TAIL, or returns false */
+
+/* The successor need not relay this message again. */
+void tail_note_relayed(struct pubsub *ps, const struct relay_entry *e);
+/* Makes the session's reply wait until `acks` replicas have the messages that are journaled so far. */
+void tail_await_replicas(struct pubsub *ps, struct session *s);
+
+/* The owner of both is the pubsub. The module must precede that of replication. */
+extern const struct state_kind tail_state;
+extern const struct module tail_module;
+
+#endif
