@@ -1,7 +1,6 @@
 /* See celery.h. */
 #include "proxy/clients/celery.h"
 #include "commands/command_ids.h"
-#include "common/kernels/glob.h"
 
 #define SEARCHED_BYTES 512 /* at the start of a request, where Celery's keys are */
 
@@ -18,11 +17,4 @@ void celery_recognize_keys(struct client *c, struct slice text) {
 
 bool celery_records_job(const struct command_spec *first, const struct command_spec *second) {
     return first->id == CMD_ZADD && second->id == CMD_HSET;
-}
-
-bool celery_is_worker_pattern(struct slice pattern) {
-    static const char *const known[] = {"/*.celery.pidbox", "/*.celeryev/worker.[*]"};
-    for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++)
-        if (glob_match(known[i], strlen(known[i]), pattern.ptr, pattern.len, false)) return true;
-    return false;
 }

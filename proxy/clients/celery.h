@@ -14,8 +14,4 @@ void celery_recognize_keys(struct client *c, struct slice text);
  * error for its acknowledgement would make the worker reconnect, and drop the reply to its next pop. */
 bool celery_records_job(const struct command_spec *first, const struct command_spec *second);
 
-/* Whether workers subscribe to `pattern`. A worker that loses such a subscription abandons its pending pop,
- * and with it a job. It does nothing about the messages that it has missed. */
-bool celery_is_worker_pattern(struct slice pattern);
-
 #endif

@@ -142,19 +142,6 @@ def test_workers_outlast_a_long_outage(sandbox, down, healthy):
     assert proxy.run("EXISTS", "@left".translate(tags)) == 0
 
 
-def test_only_the_subscriptions_of_celery_workers_outlast_a_crash(sandbox):
-    deployment = start_cluster(sandbox, "a", 2)
-    proxy, primary, patterns = deployment.proxy, deployment.primary("a"), ["/0.celery.pidbox", "/0.celeryev/worker.*"]
-    *workers, monitor = (begin(proxy, "PSUBSCRIBE " + pattern) for pattern in (*patterns, "/0.celeryev/task.*"))
-    assert [connection.read()[0] for connection in (*workers, monitor)] == [b"psubscribe"] * 3
-    primary.kill()
-    assert outcome(monitor) == CLOSED
-    deployment.wait_for_failover(primary)
-    for worker, channel in zip(workers, patterns):
-        wait_until(lambda c=channel: proxy.run("PUBLISH", c, "message"), "the new primary has the subscription")
-        assert worker.read()[-1] == b"message"
-
-
 def test_the_error_of_a_script_is_no_failure(sandbox):
     deployment = start(sandbox, 1)
     for keys in [], [key_on(deployment, "a")], [key_on(deployment, group) for group in "ab"]:

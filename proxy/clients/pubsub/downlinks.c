@@ -2,6 +2,7 @@
 #include "proxy/clients/pubsub/downlinks.h"
 #include "common/base/fields.h"
 #include "common/base/num.h"
+#include <endian.h>
 
 #define WAIT_TICKS     20 /* for a former owner that does not answer */
 #define HELD_BYTES_MAX ((size_t)64 << 20)
@@ -45,6 +46,10 @@ static void on_bundles_answered(struct request *r) {
     join_merge(d);
 }
 
+static void on_tail_answered(struct request *r) {
+    ((struct backend *)r->owner)->understands[VERB_TAIL] = verb_is_answered(VERB_TAIL, buf_slice(&r->reply));
+}
+
 static void send_verb(struct backend *b, enum verb verb, struct slice argument,
                       void (*done)(struct request *r)) {
     backend_send_words(b, request_new(b->upstream->thread, NULL, done, b), VERB_ARGV(verb, argument),
@@ -55,7 +60,11 @@ struct downlink *downlinks_add(struct downlinks *ds, struct backend *b, bool is_
     struct downlink *d = mem_alloc(sizeof(*d));
     *d = (struct downlink){.downlinks = ds, .backend = b, .shard = mem_strdup(b->upstream->shard)};
     list_append(&ds->open, &d->link);
+    d->position = map_get(&ds->positions, slice_of(d->shard));
+    if (d->position == NULL)
+        map_put(&ds->positions, slice_of(d->shard), d->position = mem_zalloc(sizeof(*d->position)));
     if (is_ordered) send_verb(b, VERB_FEED, SLICE("0"), on_downlink_answered);
+    if (is_ordered) send_verb(b, VERB_TAIL, SLICE(""), on_tail_answered);
     if (topology_is_deployment(ds->servers->map)) send_verb(b, VERB_BUNDLES, SLICE(""), on_bundles_answered);
     return d;
 }
@@ -72,6 +81,79 @@ void downlinks_remove(struct downlink *d) {
     mem_free_sized(d, sizeof(*d));
 }
 
+/* --- positions --- */
+
+struct shard_position *downlinks_position(const struct downlinks *ds, const char *shard) {
+    struct shard_position *p = map_get(&ds->positions, slice_of(shard));
+    return p && p->number ? p : NULL;
+}
+
+void downlinks_forget_positions(struct downlinks *ds) {
+    struct slice shard;
+    void *p;
+    for (size_t cursor = 0; map_next(&ds->positions, &cursor, &shard, &p);)
+        if (((struct shard_position *)p)->is_interrupted)
+            *(struct shard_position *)p = (struct shard_position){0};
+    seen_ids_deinit(&ds->seen_ids);
+}
+
+void downlinks_tell_position(struct downlink *d) {
+    char text[NUM_INT64_CHARS_MAX];
+    d->told_position = d->position->number;
+    send_verb(d->backend, VERB_TAIL, (struct slice){text, num_format_uint64(text, d->told_position)},
+              request_ignore);
+}
+
+static bool take_next(struct downlink *d, struct slice push) {
+    uint64_t words[2];
+    size_t head = SLICE(PUSH_NEXT).len;
+    if (push.len != head + sizeof(words) + 2 || memcmp(push.ptr, PUSH_NEXT, head) != 0) return false;
+    memcpy(words, push.ptr + head, sizeof(words));
+    d->next_number = le64toh(words[0]);
+    d->next_id = le64toh(words[1]);
+    return true;
+}
+
+/* A position within the server's own term means that this thread was cut off from a living primary. */
+static void resume(struct downlink *d, uint64_t complete_from, uint64_t term_start, uint64_t since) {
+    struct shard_position *p = d->position;
+    bool has_gap = p->number && (p->number < complete_from || p->number >= term_start);
+    *p = (struct shard_position){.number = has_gap || p->number == 0 ? since : p->number};
+    if (has_gap) d->downlinks->report_gap(d->downlinks->merge.owner, d->shard);
+}
+
+/* For a push that is no message for a client. */
+static void pass_other(struct downlink *d, struct slice push) {
+    const char *at = push.ptr, *end = push.ptr + push.len;
+    struct resp_token head, what, first, second, third;
+    if (take_next(d, push)) return;
+    if (d->merged) merge_take_other(&d->downlinks->merge, d->merged, push);
+    if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &what) ||
+        !resp_token_next(&at, end, &first))
+        return;
+    if (what.type != '+') d->next_number = 0;
+    if (slice_eq(what.text, SLICE("until")) && d->position->number &&
+        (uint64_t)first.count > d->position->number)
+        d->position->number = (uint64_t)first.count;
+    if (slice_eq(what.text, SLICE("resume")) && resp_token_next(&at, end, &second) &&
+        resp_token_next(&at, end, &third))
+        resume(d, (uint64_t)first.count, (uint64_t)second.count, (uint64_t)third.count);
+}
+
+/* Returns false if the caller is to deliver it. A message has one push for each subscription, so its number
+ * may come again. */
+static bool pass_message(struct downlink *d, struct slice message) {
+    struct shard_position *p = d->position;
+    if (d->next_number &&
+        (d->next_number < p->number || !seen_ids_add(&d->downlinks->seen_ids, d->next_id))) {
+        pass_other(d, message);
+        return true;
+    }
+    if (d->next_number && p->number) p->number = d->next_number;
+    d->next_number = 0;
+    return d->merged && merge_take_message(&d->downlinks->merge, d->merged, message);
+}
+
 /* --- takeovers --- */
 
 static void release(struct downlinks *ds, struct takeover *t) {
@@ -80,10 +162,10 @@ static void release(struct downlinks *ds, struct takeover *t) {
     for (struct fields in = {.rest = buf_slice(&t->pushes)}; in.rest.len;) {
         bool is_message = fields_number(&in, 1);
         struct slice push = fields_bytes(&in);
-        if (is_message && !(merged && merge_take_message(&ds->merge, merged, push)))
+        if (!is_message)
+            pass_other(t->downlink, push);
+        else if (!pass_message(t->downlink, push))
             ds->merge.deliver(ds->merge.owner, push);
-        else if (!is_message && merged)
-            merge_take_other(&ds->merge, merged, push);
     }
 }
 
@@ -155,14 +237,16 @@ static bool hold(struct downlink *d, struct slice push, bool is_message) {
     return true;
 }
 
+bool downlinks_take_number(struct downlink *d, struct slice push) {
+    return d->takeover == NULL && take_next(d, push);
+}
+
 bool downlinks_take_message(struct downlink *d, struct slice message) {
-    return d->is_replaced || hold(d, message, true) ||
-           (d->merged && merge_take_message(&d->downlinks->merge, d->merged, message));
+    return d->is_replaced || hold(d, message, true) || pass_message(d, message);
 }
 
 void downlinks_take_other(struct downlink *d, struct slice push) {
-    if (!take_role(d, push) && !hold(d, push, false) && d->merged)
-        merge_take_other(&d->downlinks->merge, d->merged, push);
+    if (!take_role(d, push) && !hold(d, push, false)) pass_other(d, push);
 }
 
 /* A primary that stalls still delivers everything afterwards, unless its downlink has timed out. */
@@ -178,6 +262,9 @@ const char *downlinks_tick(struct downlinks *ds) {
         if (ds->servers->map->record_version >= ds->version) d->is_replaced = false; /* it is primary again */
         join_merge(d);
         set_timeout(d);
+        if (d->backend->understands[VERB_TAIL] && d->is_complete && !d->is_primary &&
+            d->told_position != d->position->number)
+            downlinks_tell_position(d);
         if (d->must_reopen) backend_close(d->backend, "its server was busy");
     }
     if (!list_empty(&ds->takeovers) && (ds->pings == 0 || ++ds->ticks >= WAIT_TICKS)) end_takeovers(ds, true);
@@ -227,11 +314,19 @@ void downlinks_init(struct downlinks *ds, struct servers *servers, uint64_t seed
     list_init(&ds->open);
     list_init(&ds->lost);
     list_init(&ds->takeovers);
+    map_init(&ds->positions, seed);
     merge_init(&ds->merge, seed, deliver, owner);
 }
 
 void downlinks_deinit(struct downlinks *ds) {
+    struct slice shard;
+    void *position;
     must(list_empty(&ds->open));
+    ds->merge.lose = NULL;
     end_takeovers(ds, false);
+    for (size_t cursor = 0; map_next(&ds->positions, &cursor, &shard, &position);)
+        mem_free(position);
+    map_deinit(&ds->positions);
+    seen_ids_deinit(&ds->seen_ids);
     merge_deinit(&ds->merge);
 }

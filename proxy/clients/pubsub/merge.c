@@ -448,11 +448,20 @@ void merge_set_role(struct merge_downlink *downlink, bool is_primary) {
     downlink->is_replica = !is_primary;
 }
 
+static void lose_messages(struct merge *m, struct part *p) {
+    struct held head;
+    for (size_t at = 0; m->lose && at < p->messages.len; at += sizeof(head) + head.len) {
+        memcpy(&head, p->messages.ptr + at, sizeof(head));
+        m->lose(m->owner, (struct slice){p->messages.ptr + at + sizeof(head), head.len});
+    }
+    drop_messages(m, p);
+}
+
 static void end_parts_of(struct merge *m, const struct link *bundles, const struct merge_downlink *downlink) {
     LIST_FOR(at, next, bundles) {
         FOR_PARTS(p, bundle_at(at)) {
             if (p->downlink != downlink) continue;
-            if (!is_certain(p)) drop_messages(m, p);
+            if (!is_certain(p)) lose_messages(m, p);
             p->has_ended = true;
         }
     }

@@ -31,6 +31,7 @@ struct merge {
     uint64_t ticks;
     uint64_t arrivals; /* of bundles in `waiting` */
     void (*deliver)(void *owner, struct slice message);
+    void (*lose)(void *owner, struct slice message); /* it was dropped with its downlink; may be NULL */
     void *owner;
 };
 

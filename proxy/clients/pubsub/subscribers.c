@@ -8,7 +8,8 @@
  * channels need. The other shards only count subscribers, and are awaited for LATE_TICKS.
  *
  * A channel that needs several shards is served without those that are down. Such a shard may publish before
- * its downlink is open again, so the subscriber is disconnected when it returns. */
+ * its downlink is open again, so the subscriber is disconnected when it returns, unless the shard resumes
+ * from a position (downlinks.h). */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
@@ -129,7 +130,9 @@ static bool go_without_shard(struct subscriptions *s, const struct command *comm
     const struct membership *m;
     for (size_t i = 0; (m = membership_at(command, i)) != NULL; i++)
         if (channel_needs_shard(s, m->channel, shard) && !has_reachable_shard(s, m->channel)) return false;
-    subscriber->missing_shards |= servers_upstream(s->servers, shard)->bit;
+    const struct upstream *u = servers_upstream(s->servers, shard);
+    if (downlinks_position(&s->downlinks, u->shard)) return true;
+    subscriber->missing_shards |= u->bit;
     if (!list_linked(&subscriber->partial)) list_append(&s->partial, &subscriber->partial);
     return true;
 }

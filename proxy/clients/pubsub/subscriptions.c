@@ -28,7 +28,6 @@
 #include "common/metrics/info_text.h"
 #include "common/resp/resp_reply.h"
 #include "common/sites/channels.h"
-#include "proxy/clients/celery.h"
 #include "proxy/clients/pubsub/subscriber_counts.h"
 #include "proxy/clients/pubsub/subscriptions_int.h"
 #include "proxy/clients/tracking/tracking.h"
@@ -41,9 +40,14 @@
 #define STALL_MAX_US 2000000 /* how long that clock waits for a downlink */
 #define COUNTS_BYTES 32768   /* at which an argument of VERB_SUBSCRIBERS is full */
 #define REPLICAS_US  100000  /* between attempts to open the downlinks of replicas */
+/* A replica's offset grows so often only if its primary lives. Once may be what the primary had sent before.
+ */
+#define LIVING_ADVANCES 2
 
 static void map_changed(struct map_listener *l, const struct topology *old, const struct topology *now);
 static void deliver_withheld(void *owner, struct slice message);
+static void lose_withheld(void *owner, struct slice message);
+static void report_gap(void *owner, const char *shard_name);
 
 struct subscriptions *subscriptions_create(struct clients *clients) {
     struct subscriptions *s = mem_zalloc(sizeof(*s));
@@ -61,6 +65,8 @@ struct subscriptions *subscriptions_create(struct clients *clients) {
     map_init(&s->patterns, s->channels.seed);
     copy_events_init(&s->copy_events, s->servers, s->channels.seed);
     downlinks_init(&s->downlinks, s->servers, s->channels.seed, deliver_withheld, s);
+    s->downlinks.merge.lose = lose_withheld;
+    s->downlinks.report_gap = report_gap;
     return s;
 }
 
@@ -119,17 +125,15 @@ bool channel_needs_shard(struct subscriptions *s, const struct channel *ch, uint
     return servers_has_slots(servers, shard);
 }
 
-static bool survives_gaps(const struct channel *ch) {
-    return ch->kind == KIND_PATTERN && celery_is_worker_pattern(name_of(ch));
-}
-
 /* The shard's primary may have published while this thread was not listening. */
-static void report_gap(struct subscriptions *s, const struct upstream *u) {
-    uint16_t shard = topology_shard_named(s->servers->map, slice_of(u->shard));
+static void report_gap(void *owner, const char *shard_name) {
+    struct subscriptions *s = owner;
+    uint16_t shard = topology_shard_named(s->servers->map, slice_of(shard_name));
     struct slice key;
     void *ch;
     for (size_t cursor = 0; shard != TOPOLOGY_NONE && map_next(&s->channels, &cursor, &key, &ch);)
-        if (channel_needs_shard(s, ch, shard) && !survives_gaps(ch)) subscribers_disconnect(s, ch, u->bit);
+        if (channel_needs_shard(s, ch, shard))
+            subscribers_disconnect(s, ch, servers_upstream(s->servers, shard)->bit);
 }
 
 /* The rest of a `lost` push (server/pubsub/ordering.h). */
@@ -214,13 +218,17 @@ static void send_all_counts(struct subscriptions *s, struct downlink *d) {
 
 static void downlink_pushed(struct backend *b, struct slice message);
 
-/* Only ordered downlinks are open in advance at the next primary, so without them a failover is a gap too. */
+/* Only ordered downlinks are open in advance at the next primary, so without them a failover is a gap too. If
+ * the shard has a position, its next primary says whether there is a gap. */
 static void downlink_lost(struct backend *b) {
     struct subscriptions *s = subscriptions_of(b);
     struct downlink *d = b->owner;
     if (d && !s->thread->closing) {
-        if (!subscriptions_are_ordered(s->servers) || (d->is_established && leads_to_primary(d)))
-            report_gap(s, b->upstream);
+        bool was_heard = d->is_established && leads_to_primary(d);
+        if (was_heard && b->understands[VERB_TAIL] && d->position->number)
+            d->position->is_interrupted = true;
+        else if (was_heard || !subscriptions_are_ordered(s->servers))
+            report_gap(s, b->upstream->shard);
         if (d->counts == COUNTS_ACCEPTED)
             subscriber_counts_note_server(s->clients->subscriber_counts, b->upstream, -1);
     }
@@ -303,7 +311,9 @@ static void on_downlink_established(struct request *r) {
     struct downlink *d = b->owner;
     if (d == NULL || d->must_reopen) return;
     struct subscriptions *s = subscriptions_of(b);
-    if (subscriptions_are_ordered(s->servers) && leads_to_primary(d)) report_gap(s, b->upstream);
+    bool resumes = b->understands[VERB_TAIL] && d->continues_position;
+    if (subscriptions_are_ordered(s->servers) && leads_to_primary(d) && !resumes)
+        report_gap(s, b->upstream->shard);
     d->is_established = true;
     subscribers_settle(s);
 }
@@ -320,6 +330,8 @@ static void complete_downlink(struct subscriptions *s, struct upstream *u) {
     for (size_t cursor = 0; map_next(&s->channels, &cursor, &key, &value);)
         if (belongs(value, u)) downlink_say(s, u->push_conn, value, true);
     send_all_counts(s, downlink);
+    downlink->continues_position = downlink->position->number != 0;
+    if (subscriptions_are_ordered(s->servers)) downlinks_tell_position(downlink);
     backend_send_words(u->push_conn, request_new(s->thread, NULL, on_downlink_established, u->push_conn),
                        &SLICE("PING"), 1);
 }
@@ -584,6 +596,30 @@ static void advance_moves_clock(struct subscriptions *s) {
 
 static void deliver_waiting(struct subscriptions *s);
 
+static void on_replica_offset(struct request *r) {
+    struct backend *b = r->owner;
+    struct downlink *d = b->owner;
+    int64_t offset = info_text_int(buf_slice(&r->reply), "slave_read_repl_offset");
+    if (d == NULL || offset == 0 || !is_unreachable(primary_of(b->upstream))) return;
+    d->advances = d->replica_offset && offset > d->replica_offset ? d->advances + 1 : d->advances;
+    d->replica_offset = offset;
+    if (d->advances >= LIVING_ADVANCES) report_gap(subscriptions_of(b), d->shard);
+}
+
+/* Only its replicas show whether a primary that cannot be reached is alive. */
+static void watch_replicas(struct subscriptions *s, const struct upstream *primary) {
+    for (unsigned i = 0; i < primary->replica_count; i++) {
+        struct backend *b = primary->replicas[i]->push_conn;
+        if (b == NULL) continue;
+        struct downlink *d = b->owner;
+        if (is_unreachable(primary))
+            backend_send_words(b, request_new(s->thread, NULL, on_replica_offset, b),
+                               (struct slice[]){SLICE("INFO"), SLICE("replication")}, 2);
+        else
+            d->replica_offset = d->advances = 0;
+    }
+}
+
 /* Finds a new primary that this thread cannot reach. An outdated map may name one that has handed over. */
 static void check_primaries(struct subscriptions *s) {
     int64_t now_us = io_now_us(s->thread->io);
@@ -592,7 +628,17 @@ static void check_primaries(struct subscriptions *s) {
     s->checked_us = now_us;
     TOPOLOGY_FOR(i, s->servers->map) {
         const struct upstream *u = servers_upstream(s->servers, i);
-        if (is_unreachable(u)) report_gap(s, u);
+        const struct downlink *d = downlink_of(u);
+        struct shard_position *p = downlinks_position(&s->downlinks, u->shard);
+        if (p == NULL) {
+            if (is_unreachable(u)) report_gap(s, u->shard);
+            continue;
+        }
+        watch_replicas(s, u);
+        if (d == NULL || !d->is_established || !leads_to_primary(d)) continue;
+        bool is_numbered = d->backend->understands[VERB_TAIL];
+        if (p->is_interrupted && !is_numbered) report_gap(s, u->shard);
+        *p = (struct shard_position){.number = is_numbered ? p->number : 0};
     }
 }
 
@@ -608,7 +654,10 @@ void subscriptions_tend(struct subscriptions *s) {
     if (copy_events_tend(&s->copy_events)) relocate_channels(s);
     deliver_waiting(s);
     subscribers_tend(s);
-    if (s->channels.count == 0) return;
+    if (s->channels.count == 0) {
+        downlinks_forget_positions(&s->downlinks);
+        return;
+    }
     check_primaries(s);
     follow_roles(s);
     follow_moved(s);
@@ -667,6 +716,12 @@ static void deliver_withheld(void *owner, struct slice message) {
     if (ch) subscribers_deliver(ch, message);
 }
 
+static void lose_withheld(void *owner, struct slice message) {
+    struct slice channel;
+    const struct channel *ch = subscription_of(owner, message, &channel);
+    if (ch && !((struct subscriptions *)owner)->thread->closing) subscribers_disconnect(owner, ch, 0);
+}
+
 /* After a move, the first messages from the target and the last ones from the source may become readable at
  * the same time, and be read in either order. So the target's wait a moment. */
 static bool waits_for_last_sender(struct subscriptions *s, struct channel *ch, const struct upstream *u,
@@ -710,8 +765,8 @@ static void note_sharded(struct subscriptions *s, struct backend *b, struct slic
 static void downlink_pushed(struct backend *b, struct slice message) {
     struct subscriptions *s = subscriptions_of(b);
     struct slice channel;
+    if (b->owner == NULL || downlinks_take_number(b->owner, message)) return;
     struct channel *ch = subscription_of(s, message, &channel);
-    if (b->owner == NULL) return;
     if (ch && !is_echo(s, b->upstream, ch, channel, message) &&
         !waits_for_last_sender(s, ch, b->upstream, message)) {
         if (!downlinks_take_message(b->owner, message)) subscribers_deliver(ch, message);

@@ -1,0 +1,237 @@
+"""Subscribers stay connected when a primary fails, and get each message that its shard has kept, once and in order. The shard
+"one" orders the messages of PUBLISH. `far` is a proxy that has only subscribers."""
+import select
+
+import pytest
+from lib import Deployment, wait_until
+from lib.proxy_clients import pipeline
+from lib.repair import wait_until_caught_up
+from lib.resp import replies
+from lib.scaling import CLUSTER_MODE
+
+pytestmark = pytest.mark.fixed_slots
+
+ONE, TWO = "{b}", "{a}"
+CALL = "redis.call('INCR', KEYS[1]) return redis.call(unpack(ARGV))"
+BALLAST = "x" * 100000  # sixty of them are more than a connection holds, and less than a tail does
+
+
+def start(sandbox, groups, *options, program=None):
+    options = [*CLUSTER_MODE * (len(groups) > 1), "--notify-keyspace-events", "E$", *options]
+    deployment = Deployment(sandbox, groups, sentinels=1, use_ctl=True, tolerant=True, server_options=options, server_program=program)
+    deployment.start(replicate=False)
+    far = sandbox.proxy("--threads", 1, "--request-timeout", 60000, start=False)
+    deployment.start_proxy(far)
+    wait_until(lambda: "shard0" in far.info("shards"), "the proxy has its map")
+    return deployment, far
+
+
+def listen(deployment, proxy, *words):
+    """Returns when the replicas have the subscription too."""
+    def subscriptions():
+        return [sum(int(client[kind]) for client in server.client().client_list() for kind in ("sub", "psub", "ssub"))
+                for server in deployment.groups["one"]]
+
+    before, listener = subscriptions(), proxy.connect()
+    listener.run(*words)
+    wait_until(lambda: TWO in words or all(now > then for now, then in zip(subscriptions(), before)), "all have the subscription")
+    return listener
+
+
+def fail(deployment, group, how):
+    """Returns the former primary when the shard has a new one, or has restarted."""
+    old = deployment.primary(group)
+    for replica in deployment.replicas(group):
+        wait_until_caught_up(old, replica)
+    if how == "restart":
+        old.run("WAITAOF", 1, 0, 0)
+        old.kill()
+        old.start()
+        deployment.wait_until_healthy()
+    else:
+        deployment.set_down_after(1000, group)
+        getattr(old, how)()
+        wait_until(lambda: deployment.primary(group) is not old, old.name + " is replaced")
+    return old
+
+
+def expect(listener, texts):
+    for text in texts:
+        assert listener.read()[-1][:20] == str(text).encode()[:20]
+
+
+def is_disconnected(listener):
+    return listener.file.read() == b""
+
+
+@pytest.mark.parametrize("groups, how", [({"one": 2}, "kill"), ({"one": 2, "two": 1}, "kill"), ({"one": 2, "two": 1}, "pause"),
+                                         ({"one": 1}, "restart"), ({"one": 1, "two": 1}, "restart")], ids=str)
+def test_the_next_primary_delivers_what_a_proxy_has_missed(sandbox, groups, how):
+    """The proxy stalls, so the first messages fail with the primary's output. After a restart, it also subscribes late."""
+    deployment, far = start(sandbox, groups, *["--appendonly", "yes", "--appendfsync", "always"] * (how == "restart"))
+    channel, pattern, sharded, events, idle = (listen(deployment, far, *words) for words in (
+        ("SUBSCRIBE", "news"), ("PSUBSCRIBE", "n*"), ("SSUBSCRIBE", ONE), ("SUBSCRIBE", "__keyevent@0__:set"), ("PSUBSCRIBE", "idle*")))
+
+    def publish(texts):
+        pipeline(deployment.proxy.connect(), [words for n in texts for words in (
+            ("EVAL", CALL, 1, TWO, "PUBLISH", "news", n) if n % 2 else ("PUBLISH", "news", n),
+            ("SPUBLISH", ONE, "%d" % n), ("SET", ONE + str(n), n))])
+
+    def check(texts):
+        for listener in (channel, pattern, sharded):
+            expect(listener, texts)
+        expect(events, [ONE + str(n) for n in texts])
+
+    publish(range(4))
+    check(range(4))
+    with far.paused():
+        pipeline(deployment.proxy.connect(), [("SPUBLISH", ONE, BALLAST)] * 60)
+        publish(range(4, 8))
+        old = fail(deployment, "one", how)
+        wait_until(lambda: replies(deployment.proxy.connect(), [("DEL", ONE)]) == [0], "the proxy accepts writes")
+        publish(range(8, 12))
+    expect(sharded, [BALLAST] * 60)
+    check(range(4, 12))
+    if how == "pause":
+        old.resume()
+        deployment.wait_until_healthy()
+    publish(range(12, 14))
+    check(range(12, 14))
+    assert idle.run("PING")[0] == b"pong"
+
+
+def test_a_subscriber_waits_through_a_long_outage(sandbox):
+    deployment, far = start(sandbox, {"one": 1})
+    listener, server = listen(deployment, far, "PSUBSCRIBE", "n*"), deployment.primary("one")
+    far.run("CONFIG", "SET", "request-timeout", 500)
+    server.kill()
+    listener.socket.settimeout(4)
+    with pytest.raises(TimeoutError):
+        listener.socket.recv(1)
+    server.start()
+    deployment.wait_for_writes()
+    deployment.proxy.run("PUBLISH", "news", "back")
+    expect(listener, ["back"])
+
+
+def test_a_subscriber_that_is_behind_the_tail_is_disconnected(sandbox):
+    deployment, far = start(sandbox, {"one": 2})
+    listener = listen(deployment, far, "SUBSCRIBE", "news")
+    with far.paused():
+        pipeline(deployment.proxy.connect(), [("PUBLISH", "news", BALLAST)] * 250)
+        fail(deployment, "one", "kill")
+    assert 0 < listener.file.read().count(b"message") < 250
+
+
+def test_other_traffic_is_no_gap_for_an_idle_subscriber(sandbox):
+    deployment, far = start(sandbox, {"one": 2})
+    idle, busy = listen(deployment, far, "SUBSCRIBE", "idle"), listen(deployment, deployment.proxy, "SUBSCRIBE", "news")
+    for _ in range(250):
+        deployment.proxy.run("PUBLISH", "news", BALLAST)
+        busy.read()
+    fail(deployment, "one", "kill")
+    deployment.wait_for_writes()
+    deployment.proxy.run("PUBLISH", "idle", "heard")
+    expect(idle, ["heard"])
+
+
+@pytest.mark.parametrize("then", ["lives", "fails"])
+def test_a_proxy_that_is_cut_off_from_a_living_primary_disconnects(sandbox, then):
+    deployment, far = start(sandbox, {"one": 2})
+    listener, publisher = listen(deployment, far, "SUBSCRIBE", "news"), deployment.primary("one").connect()
+    with far.paused():
+        publisher.run("CONFIG", "SET", "maxclients", 1)
+        publisher.run("CLIENT", "KILL", "TYPE", "pubsub")
+        assert publisher.run("PUBLISH", "news", "missed") == 0
+        if then == "fails":
+            publisher.run("CONFIG", "SET", "maxclients", 100)
+            fail(deployment, "one", "kill")
+    assert is_disconnected(listener)
+
+
+@pytest.mark.parametrize("count", [1, 2], ids=["one-shard", "across-shards"])
+def test_the_successor_of_a_script_s_shard_relays_its_messages(sandbox, count):
+    """The owner stalls, so one batch is in its socket, and the next one dies with its sender."""
+    deployment, far = start(sandbox, {"one": 1, "two": 2, "three": 1})
+    keys = [next(key for key in map(str, range(100)) if owns(deployment.primary(group), key)) for group in ("two", "three")][:count]
+    listener, publisher = listen(deployment, far, "SUBSCRIBE", "news"), deployment.proxy.connect()
+    script = ("EVAL", CALL, len(keys), *keys, "PUBLISH", "news")
+    publisher.run(*script, 0)
+    with deployment.primary("one").paused():
+        for n in (1, 2, 3):
+            publisher.run(*script, n)
+        fail(deployment, "two", "kill")
+    expect(listener, range(4))
+    wait_until(lambda: replies(publisher, [("GET", keys[0])]) == [b"4"], "the proxy has the new primary")
+    publisher.run(*script, 4)
+    expect(listener, [4])
+
+
+def owns(server, key):
+    return "MOVED" not in str(replies(server.connect(), [("EXISTS", key)]))
+
+
+@pytest.mark.parametrize("has_taken", [False, True])
+def test_a_batch_without_a_reply_is_relayed_again(sandbox, has_taken):
+    """With `acks`, the owner's reply waits for its replica, whereas its push does not."""
+    deployment, far = start(sandbox, {"one": 2, "two": 1})
+    listener, publisher, old = listen(deployment, far, "SUBSCRIBE", "news"), deployment.proxy.connect(), deployment.primary("one")
+    script = ("EVAL", CALL, 1, TWO, "PUBLISH", "news")
+    deployment.set_acks(1, "one")
+    publisher.run(*script, 0)
+    with (deployment.replicas("one")[0] if has_taken else old).paused():
+        publisher.send(*script, 1)
+        wait_until(lambda: deployment.primary("two").run("GET", TWO) == "2", "the script has run")
+        expect(listener, range(1 + has_taken))
+        old.kill()
+    deployment.set_down_after(1000, "one")
+    wait_until(lambda: deployment.primary("one") is not old, "the owner is replaced")
+    publisher.read()
+    publisher.run(*script, 2)
+    expect(listener, range(1 + has_taken, 3))
+
+
+def test_with_acks_a_message_waits_for_a_replica_that_answers(sandbox):
+    deployment, far = start(sandbox, {"one": 2})
+    deployment.set_acks(1, "one")
+    listener, publisher, replica = listen(deployment, far, "SUBSCRIBE", "news"), deployment.proxy.connect(), deployment.replicas("one")[0]
+    deployment.wait_for_writes()
+    with replica.paused():
+        publisher.send("PUBLISH", "news", 1)
+        expect(listener, [1])
+        assert not select.select([publisher.socket], [], [], 0.2)[0]
+    assert publisher.read() == 1
+    with replica.paused():
+        publisher.send("PUBLISH", "news", 2)
+        expect(listener, [2])
+        replica.kill()
+    assert publisher.read() == 1
+
+
+def test_messages_without_subscribers_are_not_journaled(sandbox):
+    deployment, _ = start(sandbox, {"one": 2, "two": 1})
+    server = deployment.primary("one")
+    before = server.info("replication")["master_repl_offset"]
+    pipeline(deployment.proxy.connect(), [("PUBLISH", "news", BALLAST)] * 10)
+    assert server.info("replication")["master_repl_offset"] - before < len(BALLAST)
+
+
+def test_a_crash_of_an_older_server_is_a_gap(sandbox, latest_release):
+    deployment, far = start(sandbox, {"one": 2}, program=latest_release / "torc-server")
+    listener = listen(deployment, far, "SUBSCRIBE", "news")
+    fail(deployment, "one", "kill")
+    assert is_disconnected(listener)
+
+
+def test_a_group_of_two_releases_hands_over_without_a_gap(sandbox, latest_release):
+    deployment = Deployment(sandbox, {"one": 2, "two": 2}, sentinels=1, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE)
+    deployment.groups["one"][0].program = deployment.groups["two"][1].program = latest_release / "torc-server"
+    deployment.start(replicate=False)
+    listener, publisher = listen(deployment, deployment.proxy, "SUBSCRIBE", "news"), deployment.proxy.connect()
+    for n, group in enumerate(["one", "two", "one", "two", "one"]):
+        deployment.hand_over(group)
+        pipeline(publisher, [("EVAL", CALL, 1, TWO, "PUBLISH", "news", n), ("PUBLISH", "news", n)])
+        expect(listener, [n, n])
+    assert deployment.primary("one") is deployment.groups["one"][1]
+    fail(deployment, "one", "kill")
+    assert is_disconnected(listener)
