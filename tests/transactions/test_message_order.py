@@ -191,14 +191,8 @@ def test_nothing_is_heard_before_the_commit_is_safe(sandbox, dies):
     if dies:
         wait_until(lambda: deployment.primary("c") is not coordinator, "the coordinator is replaced")
     wait_until_settled(deployment)
-    if dies:  # the coordinator's events may be lost
-        assert listener.file.read() == b""
-        deployment.primary("a").run("PUBLISH", a + "news", "end")
-        assert heard(direct, 1) == [(a + "news", "end")]
-        expected = [(a + "news", "written")] * deployment.proxy.run("EXISTS", a) + [(a + "news", "end")]
-        assert sorted(heard(at_proxy, len(expected))) == sorted(expected)
-        return
-    expected = [event(c, "incrby"), (a + "news", "written"), event(a, "incrby")]
+    expected = [event(c, "incrby"), (a + "news", "written"), event(a, "incrby")] * deployment.proxy.run("EXISTS", c)
+    assert dies or expected
     assert sorted(heard(listener, len(expected))) == sorted(expected)
     deployment.primary("a").run("PUBLISH", a + "news", "end")
     assert heard(listener, 1) == [(a + "news", "end")]

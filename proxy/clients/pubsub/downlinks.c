@@ -3,6 +3,7 @@
 #include "common/base/fields.h"
 #include "common/base/num.h"
 #include <endian.h>
+#include <sys/param.h>
 
 #define WAIT_TICKS     20 /* for a former owner that does not answer */
 #define HELD_BYTES_MAX ((size_t)64 << 20)
@@ -97,9 +98,24 @@ void downlinks_forget_positions(struct downlinks *ds) {
     seen_ids_deinit(&ds->seen_ids);
 }
 
+/* A successor that has kept the transaction pushes its messages again. */
+static void on_dropped(struct merge *m, const char *shard, struct message_number dropped) {
+    struct downlinks *ds = LIST_OWNER(m, struct downlinks, merge);
+    struct shard_position *p = map_get(&ds->positions, slice_of(shard));
+    if (p->first_dropped == 0 || dropped.number < p->first_dropped) p->first_dropped = dropped.number;
+    seen_ids_remove(&ds->seen_ids, dropped.id);
+}
+
+static uint64_t first_missing(const struct downlink *d) {
+    const struct shard_position *p = d->position;
+    uint64_t uncertain = merge_first_uncertain(&d->downlinks->merge, d->shard);
+    uint64_t first = p->first_dropped ? MIN(p->first_dropped, p->number) : p->number;
+    return MIN(first, uncertain);
+}
+
 void downlinks_tell_position(struct downlink *d) {
     char text[NUM_INT64_CHARS_MAX];
-    d->told_position = d->position->number;
+    d->told_position = first_missing(d);
     send_verb(d->backend, VERB_TAIL, (struct slice){text, num_format_uint64(text, d->told_position)},
               request_ignore);
 }
@@ -109,16 +125,18 @@ static bool take_next(struct downlink *d, struct slice push) {
     size_t head = SLICE(PUSH_NEXT).len;
     if (push.len != head + sizeof(words) + 2 || memcmp(push.ptr, PUSH_NEXT, head) != 0) return false;
     memcpy(words, push.ptr + head, sizeof(words));
-    d->next_number = le64toh(words[0]);
-    d->next_id = le64toh(words[1]);
+    d->next.number = le64toh(words[0]);
+    d->next.id = le64toh(words[1]);
     return true;
 }
 
 /* A position within the server's own term means that this thread was cut off from a living primary. */
 static void resume(struct downlink *d, uint64_t complete_from, uint64_t term_start, uint64_t since) {
     struct shard_position *p = d->position;
-    bool has_gap = p->number && (p->number < complete_from || p->number >= term_start);
-    *p = (struct shard_position){.number = has_gap || p->number == 0 ? since : p->number};
+    merge_drop_uncertain(&d->downlinks->merge, d->shard);
+    uint64_t from = first_missing(d);
+    bool has_gap = from && (from < complete_from || p->number >= term_start);
+    *p = (struct shard_position){.number = has_gap || from == 0 ? since : from};
     if (has_gap) d->downlinks->report_gap(d->downlinks->merge.owner, d->shard);
 }
 
@@ -131,7 +149,7 @@ static void pass_other(struct downlink *d, struct slice push) {
     if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &what) ||
         !resp_token_next(&at, end, &first))
         return;
-    if (what.type != '+') d->next_number = 0;
+    if (what.type != '+') d->next.number = 0;
     if (slice_eq(what.text, SLICE("until")) && d->position->number &&
         (uint64_t)first.count > d->position->number)
         d->position->number = (uint64_t)first.count;
@@ -144,14 +162,15 @@ static void pass_other(struct downlink *d, struct slice push) {
  * may come again. */
 static bool pass_message(struct downlink *d, struct slice message) {
     struct shard_position *p = d->position;
-    if (d->next_number &&
-        (d->next_number < p->number || !seen_ids_add(&d->downlinks->seen_ids, d->next_id))) {
+    if (d->next.number &&
+        (d->next.number < p->number || !seen_ids_add(&d->downlinks->seen_ids, d->next.id))) {
         pass_other(d, message);
         return true;
     }
-    if (d->next_number && p->number) p->number = d->next_number;
-    d->next_number = 0;
-    return d->merged && merge_take_message(&d->downlinks->merge, d->merged, message);
+    if (d->next.number && p->number) p->number = d->next.number;
+    struct message_number number = d->next;
+    d->next.number = 0;
+    return d->merged && merge_take_message(&d->downlinks->merge, d->merged, message, number);
 }
 
 /* --- takeovers --- */
@@ -263,7 +282,7 @@ const char *downlinks_tick(struct downlinks *ds) {
         join_merge(d);
         set_timeout(d);
         if (d->backend->understands[VERB_TAIL] && d->is_complete && !d->is_primary &&
-            d->told_position != d->position->number)
+            d->told_position != first_missing(d))
             downlinks_tell_position(d);
         if (d->must_reopen) backend_close(d->backend, "its server was busy");
     }
@@ -316,13 +335,13 @@ void downlinks_init(struct downlinks *ds, struct servers *servers, uint64_t seed
     list_init(&ds->takeovers);
     map_init(&ds->positions, seed);
     merge_init(&ds->merge, seed, deliver, owner);
+    ds->merge.drop = on_dropped;
 }
 
 void downlinks_deinit(struct downlinks *ds) {
     struct slice shard;
     void *position;
     must(list_empty(&ds->open));
-    ds->merge.lose = NULL;
     end_takeovers(ds, false);
     for (size_t cursor = 0; map_next(&ds->positions, &cursor, &shard, &position);)
         mem_free(position);

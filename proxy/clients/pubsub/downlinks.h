@@ -20,8 +20,9 @@
 
 /* How far this thread has heard a shard's messages. */
 struct shard_position {
-    uint64_t number;     /* it has all below this one; 0: the shard's primary does not number them */
-    bool is_interrupted; /* the primary's downlink was lost, and no primary has resumed since */
+    uint64_t number;        /* it has all below this one; 0: the shard's primary does not number them */
+    uint64_t first_dropped; /* but for these, of transactions that had not ended; 0: none */
+    bool is_interrupted;    /* the primary's downlink was lost, and no primary has resumed since */
 };
 
 struct downlink {
@@ -33,7 +34,7 @@ struct downlink {
     struct takeover *takeover;       /* that holds its pushes now, or NULL */
     struct shard_position *position; /* borrowed */
     uint64_t told_position;
-    uint64_t next_number, next_id; /* of the next message; number 0: it has none */
+    struct message_number next; /* of the next message */
     uint64_t confirmed_move;
     bool continues_position; /* there was one when it got its subscriptions */
     bool marks_bundles;

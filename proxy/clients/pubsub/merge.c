@@ -36,6 +36,7 @@ struct part {
 struct held {
     int64_t position;
     size_t len;
+    struct message_number number;
 };
 
 struct bundle {
@@ -94,6 +95,15 @@ static struct part *part_of(struct bundle *b, struct merge_downlink *downlink, b
 static void drop_messages(struct merge *m, struct part *p) {
     if (!p->bundle->is_delivered) m->bytes -= p->messages.len;
     buf_deinit(&p->messages);
+}
+
+static void void_messages(struct merge *m, struct part *p) {
+    struct held head;
+    for (size_t at = 0; m->drop && at < p->messages.len; at += sizeof(head) + head.len) {
+        memcpy(&head, p->messages.ptr + at, sizeof(head));
+        if (head.number.number) m->drop(m, p->downlink->shard, head.number);
+    }
+    drop_messages(m, p);
 }
 
 static void bundle_destroy(struct merge *m, struct bundle *b) {
@@ -394,18 +404,20 @@ void merge_take_other(struct merge *m, struct merge_downlink *downlink, struct s
         end_part(m, p);
     } else if (slice_eq(what.text, SLICE("bundle-cancel"))) {
         struct part *p = arrive(m, downlink, stamp.count, false);
-        drop_messages(m, p);
+        void_messages(m, p);
         end_part(m, p);
     }
 }
 
-bool merge_take_message(struct merge *m, struct merge_downlink *downlink, struct slice message) {
+bool merge_take_message(struct merge *m, struct merge_downlink *downlink, struct slice message,
+                        struct message_number number) {
     struct part *p = downlink->marked;
     downlink->marked = NULL;
     if (p == NULL && list_empty(&downlink->queue)) return false;
     if (p) {
         enqueue(m, p); /* its bundle may have been delivered since the mark */
-        buf_append(&p->messages, &(struct held){downlink->position, message.len}, sizeof(struct held));
+        buf_append(&p->messages, &(struct held){downlink->position, message.len, number},
+                   sizeof(struct held));
     }
     buf_append_slice(p ? &p->messages : &queued_at(downlink->queue.prev)->followers, message);
     if (p && p->bundle->is_delivered) return true;
@@ -448,20 +460,11 @@ void merge_set_role(struct merge_downlink *downlink, bool is_primary) {
     downlink->is_replica = !is_primary;
 }
 
-static void lose_messages(struct merge *m, struct part *p) {
-    struct held head;
-    for (size_t at = 0; m->lose && at < p->messages.len; at += sizeof(head) + head.len) {
-        memcpy(&head, p->messages.ptr + at, sizeof(head));
-        m->lose(m->owner, (struct slice){p->messages.ptr + at + sizeof(head), head.len});
-    }
-    drop_messages(m, p);
-}
-
 static void end_parts_of(struct merge *m, const struct link *bundles, const struct merge_downlink *downlink) {
     LIST_FOR(at, next, bundles) {
         FOR_PARTS(p, bundle_at(at)) {
             if (p->downlink != downlink) continue;
-            if (!is_certain(p)) lose_messages(m, p);
+            if (!is_certain(p)) void_messages(m, p);
             p->has_ended = true;
         }
     }
@@ -469,10 +472,43 @@ static void end_parts_of(struct merge *m, const struct link *bundles, const stru
 
 /* The downlink stays until its queue is empty, so that the rest of its messages keep their order. */
 void merge_remove_downlink(struct merge *m, struct merge_downlink *downlink) {
-    downlink->shard = NULL;
-    downlink->marked = NULL;
     end_parts_of(m, &m->waiting, downlink);
     end_parts_of(m, &m->delivered, downlink);
+    downlink->shard = NULL;
+    downlink->marked = NULL;
+}
+
+/* The number of the first message of a part of that shard that has not ended, or 0. */
+static uint64_t uncertain_number(const struct part *p, const char *shard) {
+    struct held head = {0};
+    if (!is_certain(p) && p->messages.len && strcmp(p->downlink->shard, shard) == 0)
+        memcpy(&head, p->messages.ptr, sizeof(head));
+    return head.number.number;
+}
+
+uint64_t merge_first_uncertain(const struct merge *m, const char *shard) {
+    const struct link *lists[] = {&m->waiting, &m->delivered};
+    uint64_t first = UINT64_MAX;
+    for (size_t i = 0; i < 2; i++)
+        LIST_FOR(at, next, lists[i]) {
+            FOR_PARTS(p, bundle_at(at)) {
+                uint64_t number = uncertain_number(p, shard);
+                if (number && number < first) first = number;
+            }
+        }
+    return first;
+}
+
+void merge_drop_uncertain(struct merge *m, const char *shard) {
+    const struct link *lists[] = {&m->waiting, &m->delivered};
+    for (size_t i = 0; i < 2; i++)
+        LIST_FOR(at, next, lists[i]) {
+            FOR_PARTS(p, bundle_at(at)) {
+                if (uncertain_number(p, shard) == 0) continue;
+                void_messages(m, p);
+                p->has_ended = true;
+            }
+        }
 }
 
 void merge_init(struct merge *m, uint64_t seed, void (*deliver)(void *owner, struct slice message),

@@ -22,6 +22,11 @@
 
 struct merge_downlink;
 
+/* See server/pubsub/tail.h. */
+struct message_number {
+    uint64_t number, id; /* number 0: the message has none */
+};
+
 struct merge {
     struct link downlinks;
     struct link waiting, delivered; /* bundles, by arrival; the second still expect parts */
@@ -31,7 +36,8 @@ struct merge {
     uint64_t ticks;
     uint64_t arrivals; /* of bundles in `waiting` */
     void (*deliver)(void *owner, struct slice message);
-    void (*lose)(void *owner, struct slice message); /* it was dropped with its downlink; may be NULL */
+    /* A message with a number was dropped with its part. May be NULL. */
+    void (*drop)(struct merge *m, const char *shard, struct message_number number);
     void *owner;
 };
 
@@ -53,7 +59,13 @@ void merge_take_over(struct merge *m, struct merge_downlink *downlink, const cha
 /* Call with each push that is no message for a client. */
 void merge_take_other(struct merge *m, struct merge_downlink *downlink, struct slice push);
 /* Returns false if the caller is to deliver the message now. Otherwise it has been copied. */
-bool merge_take_message(struct merge *m, struct merge_downlink *downlink, struct slice message);
+bool merge_take_message(struct merge *m, struct merge_downlink *downlink, struct slice message,
+                        struct message_number number);
+
+/* The lowest number in the shard's parts that have not ended, or UINT64_MAX. */
+uint64_t merge_first_uncertain(const struct merge *m, const char *shard);
+/* Drops the messages of those parts, because the shard has a new primary. Delivers nothing. */
+void merge_drop_uncertain(struct merge *m, const char *shard);
 
 /* Whether the messages are delivered that were waiting when `arrivals` had this value. */
 bool merge_has_delivered(const struct merge *m, uint64_t arrivals);

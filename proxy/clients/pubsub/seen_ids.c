@@ -3,6 +3,7 @@
 #include "common/base/mem.h"
 
 #define FIRST_CELLS 64
+#define REMOVED     2 /* ids are made odd */
 
 /* The id's cell, or the free one where it belongs. */
 static uint64_t *find_cell(const struct id_table *t, uint64_t id) {
@@ -19,7 +20,7 @@ static void make_room(struct seen_ids *s) {
     s->newer =
         (struct id_table){mem_zalloc(cell_count * sizeof(uint64_t)), cell_count, grows ? full.count : 0};
     for (size_t i = 0; grows && i < full.cell_count; i++)
-        if (full.cells[i]) *find_cell(&s->newer, full.cells[i]) = full.cells[i];
+        if (full.cells[i] & 1) *find_cell(&s->newer, full.cells[i]) = full.cells[i];
     mem_free(grows ? full.cells : s->older.cells);
     if (!grows) s->older = full;
 }
@@ -32,6 +33,16 @@ bool seen_ids_add(struct seen_ids *s, uint64_t id) {
     *cell = id;
     s->newer.count++;
     return true;
+}
+
+static void remove_from(const struct id_table *t, uint64_t id) {
+    uint64_t *cell = t->cells ? find_cell(t, id) : NULL;
+    if (cell && *cell) *cell = REMOVED;
+}
+
+void seen_ids_remove(struct seen_ids *s, uint64_t id) {
+    remove_from(&s->older, id | 1);
+    remove_from(&s->newer, id | 1);
 }
 
 void seen_ids_deinit(struct seen_ids *s) {

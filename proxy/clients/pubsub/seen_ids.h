@@ -19,6 +19,7 @@ struct seen_ids {
 
 /* Returns false if the id has been seen. Ids are hashes. */
 bool seen_ids_add(struct seen_ids *s, uint64_t id);
+void seen_ids_remove(struct seen_ids *s, uint64_t id);
 void seen_ids_deinit(struct seen_ids *s);
 
 #endif

@@ -46,7 +46,6 @@
 
 static void map_changed(struct map_listener *l, const struct topology *old, const struct topology *now);
 static void deliver_withheld(void *owner, struct slice message);
-static void lose_withheld(void *owner, struct slice message);
 static void report_gap(void *owner, const char *shard_name);
 
 struct subscriptions *subscriptions_create(struct clients *clients) {
@@ -65,7 +64,6 @@ struct subscriptions *subscriptions_create(struct clients *clients) {
     map_init(&s->patterns, s->channels.seed);
     copy_events_init(&s->copy_events, s->servers, s->channels.seed);
     downlinks_init(&s->downlinks, s->servers, s->channels.seed, deliver_withheld, s);
-    s->downlinks.merge.lose = lose_withheld;
     s->downlinks.report_gap = report_gap;
     return s;
 }
@@ -638,7 +636,8 @@ static void check_primaries(struct subscriptions *s) {
         if (d == NULL || !d->is_established || !leads_to_primary(d)) continue;
         bool is_numbered = d->backend->understands[VERB_TAIL];
         if (p->is_interrupted && !is_numbered) report_gap(s, u->shard);
-        *p = (struct shard_position){.number = is_numbered ? p->number : 0};
+        p->is_interrupted = false;
+        if (!is_numbered) *p = (struct shard_position){0};
     }
 }
 
@@ -714,12 +713,6 @@ static void deliver_withheld(void *owner, struct slice message) {
     struct slice channel;
     const struct channel *ch = subscription_of(owner, message, &channel);
     if (ch) subscribers_deliver(ch, message);
-}
-
-static void lose_withheld(void *owner, struct slice message) {
-    struct slice channel;
-    const struct channel *ch = subscription_of(owner, message, &channel);
-    if (ch && !((struct subscriptions *)owner)->thread->closing) subscribers_disconnect(owner, ch, 0);
 }
 
 /* After a move, the first messages from the target and the last ones from the source may become readable at

@@ -45,7 +45,8 @@ static void mark(struct rig *r, int downlink, const char *name, int stamp, bool 
 
 static void plain(struct rig *r, int downlink, char letter) {
     struct slice message = {(char[]){'+', letter, '\r', '\n'}, 4};
-    if (!merge_take_message(&r->merge, r->downlinks[downlink], message)) hear(r, message);
+    if (!merge_take_message(&r->merge, r->downlinks[downlink], message, (struct message_number){0}))
+        hear(r, message);
 }
 
 static void next(struct rig *r, int downlink, int stamp, const char *position, char letter) {
