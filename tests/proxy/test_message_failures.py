@@ -3,10 +3,10 @@
 import select
 
 import pytest
-from lib import Deployment, wait_until
+from lib import Deployment, succeeds, wait_until
 from lib.proxy_clients import pipeline
 from lib.repair import wait_until_caught_up
-from lib.resp import replies
+from lib.resp import read_or_error, replies
 from lib.scaling import CLUSTER_MODE
 
 pytestmark = pytest.mark.fixed_slots
@@ -24,6 +24,10 @@ def start(sandbox, groups, *options, program=None):
     deployment.start_proxy(far)
     wait_until(lambda: "shard0" in far.info("shards"), "the proxy has its map")
     return deployment, far
+
+
+def options_for(how):
+    return ["--appendonly", "yes", "--appendfsync", "always"] * (how == "restart")
 
 
 def listen(deployment, proxy, *words):
@@ -44,10 +48,9 @@ def fail(deployment, group, how):
     for replica in deployment.replicas(group):
         wait_until_caught_up(old, replica)
     if how == "restart":
-        old.run("WAITAOF", 1, 0, 0)
         old.kill()
         old.start()
-        deployment.wait_until_healthy()
+        wait_until(lambda: "LOADING" not in str(replies(old.connect(), [("DBSIZE",)])), old.name + " serves again")
     else:
         deployment.set_down_after(1000, group)
         getattr(old, how)()
@@ -68,7 +71,7 @@ def is_disconnected(listener):
                                          ({"one": 1}, "restart"), ({"one": 1, "two": 1}, "restart")], ids=str)
 def test_the_next_primary_delivers_what_a_proxy_has_missed(sandbox, groups, how):
     """The proxy stalls, so the first messages fail with the primary's output. After a restart, it also subscribes late."""
-    deployment, far = start(sandbox, groups, *["--appendonly", "yes", "--appendfsync", "always"] * (how == "restart"))
+    deployment, far = start(sandbox, groups, *options_for(how))
     channel, pattern, sharded, events, idle = (listen(deployment, far, *words) for words in (
         ("SUBSCRIBE", "news"), ("PSUBSCRIBE", "n*"), ("SSUBSCRIBE", ONE), ("SUBSCRIBE", "__keyevent@0__:set"), ("PSUBSCRIBE", "idle*")))
 
@@ -114,6 +117,30 @@ def test_a_subscriber_waits_through_a_long_outage(sandbox):
     expect(listener, ["back"])
 
 
+@pytest.mark.parametrize("groups", [{"one": 1}, {"one": 1, "two": 1}], ids=str)
+@pytest.mark.parametrize("state", ["loading", "unconfirmed"])
+def test_a_restarting_server_acknowledges_no_message_that_it_drops(sandbox, groups, state):
+    deployment, far = start(sandbox, groups)
+    listener, server = listen(deployment, far, "SUBSCRIBE", "news"), deployment.primary("one")
+    deployment.proxy.client().mset({ONE + str(n): n for n in range(10000)})
+    server.run("SAVE")
+    with deployment.sentinels[0].paused():
+        server.kill()
+        server.options += ["--key-load-delay", 10000] * (state == "loading")
+        server.start_listening()
+        wait_until(lambda: succeeds(server.run, "INFO"), "the server answers")
+        publishers = [deployment.proxy.connect() for _ in range(10)]
+        for n, publisher in enumerate(publishers):
+            publisher.send("PUBLISH", "news", n)
+            select.select([publisher.socket], [], [], 0.15)  # the proxy tries the server again meanwhile
+        assert server.info("persistence")["loading"] or state != "loading"
+        server.run("CONFIG", "SET", "key-load-delay", 0)
+    acknowledged = {n for n, publisher in enumerate(publishers) if isinstance(read_or_error(publisher), int)}
+    deployment.wait_for_writes()
+    deployment.proxy.run("PUBLISH", "news", -1)
+    assert acknowledged and set(iter(lambda: int(listener.read()[-1]), -1)) == acknowledged
+
+
 def test_a_subscriber_that_is_behind_the_tail_is_disconnected(sandbox):
     deployment, far = start(sandbox, {"one": 2})
     listener = listen(deployment, far, "SUBSCRIBE", "news")
@@ -149,10 +176,10 @@ def test_a_proxy_that_is_cut_off_from_a_living_primary_disconnects(sandbox, then
     assert is_disconnected(listener)
 
 
-@pytest.mark.parametrize("count", [1, 2], ids=["one-shard", "across-shards"])
-def test_the_successor_of_a_script_s_shard_relays_its_messages(sandbox, count):
+@pytest.mark.parametrize("count, how", [(1, "kill"), (2, "kill"), (1, "pause"), (1, "restart")])
+def test_the_successor_of_a_script_s_shard_relays_its_messages(sandbox, count, how):
     """The owner stalls, so one batch is in its socket, and the next one dies with its sender."""
-    deployment, far = start(sandbox, {"one": 1, "two": 2, "three": 1})
+    deployment, far = start(sandbox, {"one": 1, "two": 1 if how == "restart" else 2, "three": 1}, *options_for(how))
     keys = [next(key for key in map(str, range(100)) if owns(deployment.primary(group), key)) for group in ("two", "three")][:count]
     listener, publisher = listen(deployment, far, "SUBSCRIBE", "news"), deployment.proxy.connect()
     script = ("EVAL", CALL, len(keys), *keys, "PUBLISH", "news")
@@ -160,8 +187,11 @@ def test_the_successor_of_a_script_s_shard_relays_its_messages(sandbox, count):
     with deployment.primary("one").paused():
         for n in (1, 2, 3):
             publisher.run(*script, n)
-        fail(deployment, "two", "kill")
+        old = fail(deployment, "two", how)
     expect(listener, range(4))
+    if how == "pause":  # it still has the messages in its queue
+        old.resume()
+        deployment.wait_until_healthy()
     wait_until(lambda: replies(publisher, [("GET", keys[0])]) == [b"4"], "the proxy has the new primary")
     publisher.run(*script, 4)
     expect(listener, [4])
