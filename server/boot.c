@@ -235,6 +235,7 @@ static bool take_verb(void *owner, enum verb verb, struct call *call) {
     switch (verb) {
     case VERB_POSITION: position_tell(&s->migration, call); return true;
     case VERB_WRITES: write_digests_tell(&s->scripts.runner.digests, call); return true;
+    case VERB_OUTCOME: return inquiries_answer(&s->inquiries, call, s->guard.state == GUARD_PRIMARY);
     case VERB_RECEIPT: return receipts_take_inquiry(s->receipts, call, s->guard.state == GUARD_PRIMARY);
     /* What is slow depends on the real clock, which must not change the course of a simulation. */
     case VERB_CALLER: return s->loop.measured && slowlog_take_caller(&s->observe.slowlog, call);
@@ -732,7 +733,8 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     log_notice(&s->log, "Server initialized");
     start_replication(s);
     start_migration(s);
-    s->receipts = receipts_create(s->exec, &s->keyspace, s->io);
+    inquiries_init(&s->inquiries, s->exec, &s->keyspace, s->io, &s->persist.loading);
+    s->receipts = receipts_create(s->exec, &s->keyspace, s->io, &s->inquiries);
     start_transactions(s);
     s->search_partial = (struct search_partial){s->exec, s->cluster, &s->search.catalog, &s->search.runner,
                                                 &s->search_handover};
@@ -788,6 +790,7 @@ void server_destroy(struct server **server) {
         ttl_history_deinit(&s->settlement.ttls);
         tail_deinit(s->pubsub);
         receipts_destroy(&s->receipts);
+        inquiries_deinit(&s->inquiries);
         inherited_watches_deinit(&s->inherited_watches);
         s->pool.may_grow = NULL;
         cold_values_stop(s->exec);

@@ -49,7 +49,9 @@ static const struct module view_module = {
     .stop_begins = view_close, .stop = view_drained, .stop_phase = STOP_CONNECTIONS};
 
 static void tick_receipts(void *self, struct loop *loop) {
-    receipts_tick(self);
+    struct server *s = self;
+    receipts_tick(s->receipts);
+    inquiries_tick(&s->inquiries);
 }
 
 static const struct module receipts_module = {.step[STAGE_TICK] = tick_receipts};
@@ -120,7 +122,7 @@ static void list_modules(struct server *s) {
         {&exec_options_module, &s->exec_conf},
         {&exec_module, s->exec},
         {&slices_module, s},
-        {&receipts_module, s->receipts},
+        {&receipts_module, s},
         {&watches_module, &s->inherited_watches},
         {&settlement_module, &s->settlement},
         {&loop_module, &s->loop},
@@ -199,6 +201,7 @@ static void register_state(struct server *s) {
     state_register(ks, &kept_replies_state, &s->transactions.participant.replies);
     state_register(ks, &resolutions_state, &s->transactions.stuck.resolutions);
     state_register(ks, &receipts_state, s->receipts);
+    state_register(ks, &receipt_table_state, &s->inquiries.table);
     inherited_watches_init(&s->inherited_watches, ks);
     state_register(ks, &search_catalog_state, &s->search.catalog);
     state_register(ks, &search_graphs_state, &s->search.graphs);

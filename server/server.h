@@ -102,6 +102,7 @@ struct server {
     struct repl repl;
     struct guard guard;
     struct migration migration;
+    struct inquiries inquiries;
     struct receipts *receipts;
     struct inherited_watches inherited_watches;
     struct lending *lending; /* NULL unless `torc-ctl up` runs this server */

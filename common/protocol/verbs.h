@@ -8,6 +8,12 @@
 #define VERB_UNDERSTOOD     "UNDERSTOOD" /* not OK, which is also the reply to an unknown capability */
 #define VERB_WRITES_UNKNOWN "WRITES unknown"
 
+#define RECEIPT_BYTES_MAX ((size_t)1 << 20) /* a longer reply is not kept */
+/* Replies to VERB_OUTCOME: the request has changed nothing. After the second, a later write of its connection
+ * may have changed its keys. */
+#define VERB_ABSENT        "ABSENT"
+#define VERB_ABSENT_PASSED VERB_ABSENT " passed"
+
 /* The argument of VERB_HALT from a proxy that resends a whole pipeline in order, and accepts postponed
  * replies. 0.3.0 keeps only the order of each slot. */
 #define VERB_HALT_WAITS "waits"
@@ -28,6 +34,7 @@
  * of the status reply. They are looked up in this order, so the frequent ones come first. */
 #define VERBS(X)                                                                                             \
     X(VERB_POSITION, "torc-position", 0, true, "POSITION ")                                                  \
+    X(VERB_RECEIVED, "torc-received", 2, false, "OK")                                                        \
     X(VERB_WRITES, "torc-writes", 1, true, "WRITES ")                                                        \
     X(VERB_SUBSCRIBERS, "torc-subscribers", 2, false, VERB_UNDERSTOOD)                                       \
     X(VERB_TAIL, "torc-tail", 2, false, VERB_UNDERSTOOD)                                                     \
@@ -45,6 +52,9 @@
     X(VERB_FEED, "torc-feed", 2, false, VERB_UNDERSTOOD)                                                     \
     X(VERB_RECEIPT, "torc-receipt", 1, false, "ABSENT ")                                                     \
     X(VERB_MEMORY, "torc-memory", 2, false, VERB_UNDERSTOOD)                                                 \
+    X(VERB_SENDER, "torc-sender", 2, false, VERB_UNDERSTOOD)                                                 \
+    X(VERB_REPEAT, "torc-repeat", 2, false, "OK")                                                            \
+    X(VERB_OUTCOME, "torc-outcome", 2, false, VERB_ABSENT)                                                   \
     X(VERB_CALLER, "torc-caller", 2, false, VERB_UNDERSTOOD)
 
 #define VERB_ENUM(name, ...) name,

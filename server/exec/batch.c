@@ -165,6 +165,7 @@ size_t exec_batch(struct exec *x, struct exec_request *requests, size_t count, u
     if (unlikely(x->keyspace->unsettled)) keyspace_settle(x->keyspace); /* for keys opened between commands */
     exec_look_at_switches(x);
     size_t at = 0;
+    x->batch_end = requests + count;
     x->cycles = clock_cycles();
     prefetcher_begin(&x->prefetcher);
     group_look_up(x, first, requests, count);
@@ -183,5 +184,6 @@ size_t exec_batch(struct exec *x, struct exec_request *requests, size_t count, u
         second = third;
         third = done;
     }
+    exec_end_run(x);
     return at;
 }

@@ -63,11 +63,16 @@ static void try_again(void *owner, struct blocked_state *state) {
     begin_again(x, &call, state);
     if (unlikely(hold_skips_blocked(x, &call))) return;
     if (unlikely(x->keyspace->disk != NULL) && state->wait_count && !begin_attempt(x, state)) return;
+    if (s->numbering && !numbered_before(x, s, call.spec)) return;
     struct resp_mark mark = resp_mark(call.reply);
     wait_set_running(s->wait, true);
     x->running = s;
     exec_run_again(x, &call);
     x->running = NULL;
+    if (s->numbering) {
+        numbered_after(x, &call);
+        exec_end_run(x);
+    }
     if (!(call.flags & CALL_BLOCKED)) answered(x, s, mark);
 }
 
@@ -120,6 +125,15 @@ static void push_waiting_command(const struct blocked_state *state) {
     resp_raw(reply, head, (size_t)snprintf(head, sizeof(head), ">%d\r\n", state->argc));
     for (int i = 0; i < state->argc; i++)
         resp_bulk_slice(reply, state->argv[i]);
+}
+
+void blocking_tell_position(const struct exec_request *r) {
+    const struct blocked_state *state = r->session->wait->blocked;
+    bool is_relative = false;
+    if (r->session->wait->kind != WAIT_FOR_KEY || !(state->spec->flags & COMMAND_READONLY)) return;
+    for (int i = 1; i < r->argc; i++)
+        is_relative |= slice_eq(r->argv[i], SLICE("$")) || slice_eq(r->argv[i], SLICE("+"));
+    if (is_relative) push_waiting_command(state);
 }
 
 void exec_refuse_waiting(struct exec *x, const char *(*why)(void *owner, const struct call *call),

@@ -66,6 +66,7 @@ void exec_destroy(struct exec **x) {
     (*x)->keyspace->unit.reach = NULL;
     trials_deinit(&(*x)->trials);
     mem_free((*x)->gone_listeners);
+    buf_deinit(&(*x)->receipt_reply);
     buf_deinit(&(*x)->command_replies[0]);
     buf_deinit(&(*x)->command_replies[1]);
     map_deinit(&(*x)->proxy_pins);
@@ -487,23 +488,9 @@ static __attribute__((noinline)) void began_to_wait(struct exec_request *r, stru
 
 #define SHARED_UNCHECKED_BYTES (16 * 1024) /* of a shared connection's replies in one turn */
 
-void exec_run_request(struct exec *x, struct exec_request *r, const struct prepared *p) {
+/* Returns false if the request is skipped, or has gone to a script's debugger. */
+static inline bool begin_request(struct exec *x, struct exec_request *r) {
     struct session *s = r->session;
-    if (unlikely(s->reply.chunk_bytes > SHARED_UNCHECKED_BYTES) &&
-        resp_writer_bytes(&s->reply) >
-            (s->flags & SESSION_MAY_HALT ? SHARED_UNCHECKED_BYTES : SHORT_REPLIES_BYTES) &&
-        s->ops && s->ops->check_output_limit)
-        s->ops->check_output_limit(s); /* which may hold it */
-    if (unlikely(s->flags & (SESSION_BLOCKED | SESSION_HELD))) {
-        s->flags |= SESSION_HELD;
-        if (x->cold) x->loader->read_ahead(x, r, p->spec);
-        return;
-    }
-    if (s->flags & SESSION_HALTS_WAITS &&
-        (x->gate.promised || x->durability.active || x->durability.awaits_relays) &&
-        x->durability.shared_request_begins)
-        x->durability.shared_request_begins(s);
-    r->done = true;
     const uint64_t skips = SESSION_CLOSE_NOW | SESSION_CLOSE_AFTER_REPLY | SESSION_HALTED;
     if (unlikely(s->flags & (skips | SESSION_NAMES_NEXT | SESSION_NAMED))) {
         bool is_skipped = s->flags & skips;
@@ -511,18 +498,23 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
         if (s->flags & SESSION_HALTED) halt_skip(s, r->argv, r->argc);
         if (is_skipped) {
             order_leave(x, s);
-            return;
+            return false;
         }
     }
-    if (unlikely(x->yield.listens) && x->yield.call.session == s) {
-        yield_deliver_request(x, r->argv, r->argc);
-        return;
-    }
+    if (likely(!x->yield.listens) || x->yield.call.session != s) return true;
+    yield_deliver_request(x, r->argv, r->argc);
+    return false;
+}
+
+static inline __attribute__((always_inline)) void run_request(struct exec *x, struct exec_request *r,
+                                                              const struct prepared *p, bool is_numbered) {
+    struct session *s = r->session;
+    if (!begin_request(x, r) || (is_numbered && !numbered_before(x, s, p->spec))) return;
     struct call call;
     exec_begin_call(x, &call, s, r->argv, r->argc);
     call.spec = p->spec;
     call.hashes = p->hashes;
-    if (unlikely(s->flags & SESSION_PRIMARY)) call.flags = CALL_REPLAYED;
+    if (!is_numbered && unlikely(s->flags & SESSION_PRIMARY)) call.flags = CALL_REPLAYED;
     x->running = s;
     if (unlikely(may_run_scripts(x, s, p->spec)))
         yield_run(x, &call);
@@ -535,8 +527,48 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
         if (s->flags & SESSION_BLOCKED) began_to_wait(r, &call);
         order_after_request(x, r);
     }
+    if (is_numbered && likely(!exec_session_has_yielded(x, s))) numbered_after(x, &call);
     if (unlikely(s->flags & SESSION_PUSHES_WAIT)) session_output_pending(s);
     if (unlikely(waiting_ready(x->keyspace)) && !x->yield.suspended) blocking_serve(x);
+}
+
+static __attribute__((noinline)) void run_numbered(struct exec *x, struct exec_request *r,
+                                                   const struct prepared *p) {
+    struct session *s = r->session;
+    s->numbering->number++;
+    run_request(x, r, p, true);
+    if (unlikely(!r->done))
+        s->numbering->number--; /* it comes again */
+    else if (unlikely(s->flags & SESSION_BLOCKED))
+        blocking_tell_position(r);
+    if (unlikely(r + 1 == x->batch_end || r[1].session != s)) exec_end_run(x);
+}
+
+void exec_run_request(struct exec *x, struct exec_request *r, const struct prepared *p) {
+    struct session *s = r->session;
+    if (unlikely(s->reply.chunk_bytes > SHARED_UNCHECKED_BYTES) &&
+        resp_writer_bytes(&s->reply) >
+            (s->flags & SESSION_MAY_HALT ? SHARED_UNCHECKED_BYTES : SHORT_REPLIES_BYTES) &&
+        s->ops && s->ops->check_output_limit)
+        s->ops->check_output_limit(s); /* which may hold it */
+    if (unlikely(s->flags & (SESSION_BLOCKED | SESSION_HELD))) {
+        s->flags |= SESSION_HELD;
+        exec_end_run(x);
+        if (x->cold) x->loader->read_ahead(x, r, p->spec);
+        return;
+    }
+    r->done = true;
+    if (s->flags & (SESSION_HALTS_WAITS | SESSION_NUMBERED)) {
+        if (s->flags & SESSION_HALTS_WAITS &&
+            (x->gate.promised || x->durability.active || x->durability.awaits_relays) &&
+            x->durability.shared_request_begins)
+            x->durability.shared_request_begins(s);
+        if (s->flags & SESSION_NUMBERED) {
+            run_numbered(x, r, p);
+            return;
+        }
+    }
+    run_request(x, r, p, false);
 }
 
 const struct session *exec_running_session(const struct exec *x) {
@@ -569,6 +601,7 @@ void exec_on_session_gone(struct exec *x, void (*gone)(void *owner, struct sessi
 void exec_session_gone(struct exec *x, struct session *s) {
     wait_cancel(s->wait);
     order_leave(x, s);
+    numbered_stop(x, s);
     for (size_t i = 0; i < x->gone_count; i++)
         x->gone_listeners[i].gone(x->gone_listeners[i].owner, s);
     multi_discard(x->keyspace, s);

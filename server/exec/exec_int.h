@@ -9,6 +9,7 @@
 #include "server/exec/exec.h"
 #include "server/exec/hold.h"
 #include "server/exec/hook_set.h"
+#include "server/exec/numbered.h"
 #include "server/exec/prefetcher.h"
 #include "server/keyspace/request/trial.h"
 
@@ -137,6 +138,10 @@ struct exec {
     const struct cold_indexes *indexes; /* borrowed; may be NULL */
     struct slices *slices;              /* owned; NULL: every command runs at once */
 
+    struct receipt_table *receipts;       /* borrowed; set before any session is numbered */
+    struct buf receipt_reply;             /* numbered.c's */
+    const struct exec_request *batch_end; /* behind the requests of the running batch */
+
     const struct session *running; /* whose request it is, NULL between requests */
     const struct call *current;    /* the command under way; of an EXEC, the one that it runs */
     double us_per_cycle;
@@ -153,6 +158,8 @@ struct exec {
 /* What every call begins with; spec, command_flags and hashes are the caller's to fill in. */
 void exec_begin_call(struct exec *x, struct call *call, struct session *s, const struct slice *argv,
                      int argc);
+/* For a proxy's request that has begun to wait: lets a read from `$` continue if this server fails. */
+void blocking_tell_position(const struct exec_request *r);
 /* Runs a blocked command again, unless a hook refuses it by now. */
 void exec_run_again(struct exec *x, struct call *call);
 /* Makes the session's replies wait until these keys are safe. A write counts at the present position. */
@@ -161,6 +168,12 @@ void exec_note_keys(struct exec *x, struct call *call, bool wrote);
 void exec_note_written_any(struct exec *x, struct call *call); /* to keys that nobody named */
 /* Counts a command that was answered, and tells observers. `took` is in cycles. */
 void exec_count(struct exec *x, struct call *call, uint64_t took, bool failed);
+
+/* Ends the run of a numbered session, if there is one and no script has yielded in it. */
+static inline void exec_end_run(struct exec *x) {
+    if (x->receipts && (x->keyspace->unit.encloses || x->receipts->writing) && !x->yield.suspended)
+        numbered_end_run(x);
+}
 
 /* --- hooks.c --- */
 void hooks_init(struct hooks *h);

@@ -118,6 +118,8 @@ void exec_inner_run(struct exec_inner *in, struct call *call) {
     struct exec *x = in->exec;
     const struct call *outer = x->current;
     if (unlikely(is_promised(x)) && (call->spec->flags & COMMAND_WRITE)) collect_written_keys(in, call);
+    if (in->outer->session->numbering && in->outer->session->numbering->runs_commands)
+        numbered_note_keys(in->outer->session->numbering, call);
     uint64_t began = x->cycles = clock_cycles(); /* time spent in Lua is not charged to the command */
     exec_run(x, call);
     in->cycles += x->cycles - began;

@@ -300,6 +300,7 @@ static void cmd_exec(struct call *call) {
         else if (unlikely(on_trial))
             exec_trial_before_command(x, &queued);
         if (on_trial && x->trials.current.stopped) break;
+        if (s->numbering) numbered_note_keys(s->numbering, &queued);
         if (unlikely(forbidden != NULL))
             refuse_queued(x, &queued, forbidden);
         else

@@ -126,6 +126,8 @@ static bool resume_fiber(struct exec *x) {
     }
     x->running = NULL;
     y->suspended = false;
+    if (s->numbering) numbered_after(x, &y->call);
+    exec_end_run(x);
     mem_free(y->words);
     y->words = NULL;
     exec_look_at_switches(x);
@@ -168,7 +170,8 @@ void exec_yield(struct exec *x) {
     int64_t now_ms = ks->now_ms, slept_ms = ks->slept_ms;
     bool paused = ks->paused;
     exec_trial_forgo_undo(x); /* the request's bytes are consumed */
-    ks->paused = true;        /* no key may expire under the script */
+    numbered_before_yield(x);
+    ks->paused = true; /* no key may expire under the script */
     x->running = NULL;
     x->current = NULL;
     fiber_yield(y->fiber);

@@ -76,19 +76,31 @@ static void free_client(struct client *c) {
     client_memory_left(c);
     c->net->client_count--;
     c->magic = 0;
-    mem_free(c->heir);
     mem_free_sized(c, sizeof(*c));
+}
+
+static struct client_heir take_heir(const struct client *c) {
+    struct client_heir **at = &c->net->heirs;
+    while ((*at)->client != c)
+        at = &(*at)->next;
+    struct client_heir heir = **at;
+    mem_free(*at);
+    *at = heir.next;
+    return heir;
 }
 
 static void on_closed(struct io_stream *stream) {
     struct client *c = of_stream(stream);
-    if (unlikely(c->heir != NULL)) c->heir->taken(c->heir->owner, (struct io_socket){-1, NULL});
+    if (unlikely(c->state & CLIENT_HAS_HEIR)) {
+        struct client_heir heir = take_heir(c);
+        heir.taken(heir.owner, (struct io_socket){-1, NULL});
+    }
     free_client(c);
 }
 
 static void on_released(struct io_stream *stream, struct io_socket socket) {
     struct client *c = of_stream(stream);
-    struct client_heir heir = *c->heir;
+    struct client_heir heir = take_heir(c);
     free_client(c);
     heir.taken(heir.owner, socket);
 }
@@ -152,7 +164,12 @@ static void check_output_limit(struct session *s) {
     if (exec_running_session(c->net->exec) != s && client_is_clogged(c)) s->flags |= SESSION_HELD;
 }
 
-const struct session_ops client_session_ops = {.output_pending = output_pending,
+static const struct resp_chunk *unsent_output(struct session *s) {
+    return client_of(s)->out_first;
+}
+
+const struct session_ops client_session_ops = {.unsent_output = unsent_output,
+                                               .output_pending = output_pending,
                                                .close = close_session,
                                                .resume = resume,
                                                .input_behind = client_input_behind,
@@ -262,9 +279,11 @@ void clients_bury_dying(struct net *net) {
 
 void net_give_away(struct session *s, void (*taken)(void *owner, struct io_socket socket), void *owner) {
     struct client *c = client_of(s);
-    if (c->heir) return;
-    c->heir = mem_alloc(sizeof(*c->heir));
-    *c->heir = (struct client_heir){taken, owner};
+    if (c->state & CLIENT_HAS_HEIR) return;
+    struct client_heir *heir = mem_alloc(sizeof(*heir));
+    *heir = (struct client_heir){taken, owner, c, c->net->heirs};
+    c->net->heirs = heir;
+    c->state |= CLIENT_HAS_HEIR;
     session_close(s, true);
 }
 

@@ -91,19 +91,22 @@ struct gate_marks {
 struct client_heir {
     void (*taken)(void *owner, struct io_socket socket);
     void *owner;
+    const struct client *client;
+    struct client_heir *next;
 };
 
 enum client_state {
-    CLIENT_EOF = 1 << 0,     /* the peer sends nothing more: served, then closed */
-    CLIENT_PUSHED = 1 << 1,  /* got output from others in this turn, which may depend on the latest write */
-    CLIENT_CLOSED = 1 << 2,  /* let go of; waits for on_closed */
-    CLIENT_HAS_SEG = 1 << 3, /* `seg` is borrowed */
-    CLIENT_FILLING = 1 << 4, /* the stream receives into an argument */
-    CLIENT_BROKEN = 1 << 5,  /* protocol error: nothing more is parsed */
-    CLIENT_DELAYED = 1 << 6, /* waits on net.pushes */
-    CLIENT_LEAVES = 1 << 7,  /* to its heir */
-    CLIENT_LOST = 1 << 8,    /* see client_failed */
-    CLIENT_CLOGGED = 1 << 9, /* its commands wait until its output has shrunk */
+    CLIENT_EOF = 1 << 0,       /* the peer sends nothing more: served, then closed */
+    CLIENT_PUSHED = 1 << 1,    /* got output from others in this turn, which may depend on the latest write */
+    CLIENT_CLOSED = 1 << 2,    /* let go of; waits for on_closed */
+    CLIENT_HAS_SEG = 1 << 3,   /* `seg` is borrowed */
+    CLIENT_FILLING = 1 << 4,   /* the stream receives into an argument */
+    CLIENT_BROKEN = 1 << 5,    /* protocol error: nothing more is parsed */
+    CLIENT_DELAYED = 1 << 6,   /* waits on net.pushes */
+    CLIENT_LEAVES = 1 << 7,    /* to its heir */
+    CLIENT_LOST = 1 << 8,      /* see client_failed */
+    CLIENT_CLOGGED = 1 << 9,   /* its commands wait until its output has shrunk */
+    CLIENT_HAS_HEIR = 1 << 10, /* in net.heirs */
     CLIENT_NAMED_BY_CERTIFICATE = 1 << 15, /* its certificate is yet to be looked at for a user */
     CLIENT_UNLIMITED = 1 << 16,            /* see net_session_lift_limits */
 };
@@ -128,7 +131,6 @@ struct client {
     struct gate_marks *marks;
     struct postponed *postponed;      /* owned; only of a shared connection whose replies may wait */
     struct client_identity *identity; /* owned; NULL: it has said nothing about itself */
-    struct client_heir *heir;         /* owned; NULL: none */
     struct io_addr_short peer, local; /* asked once: lists of thousands would ask the kernel for each */
     int64_t created_ms, active_ms, soft_since_ms; /* soft_since_ms 0: below the soft limit */
     /* its memory as the net's sums know it */
@@ -197,6 +199,7 @@ struct net {
     size_t client_count; /* accepted and not yet freed */
     size_t live_count;   /* of them, not being closed */
     struct link clients, input, output, gated, dying;
+    struct client_heir *heirs; /* owned; a list */
     struct clients_by_id by_id;
     struct link pushes;      /* clients with nothing but messages from others: they may wait a little */
     int64_t pushes_since_us; /* since when the first of them waits */

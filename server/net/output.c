@@ -16,6 +16,7 @@
 #include "common/base/panic.h"
 #include "common/resp/resp_reply.h"
 #include "server/exec/halt.h"
+#include "server/exec/numbered.h"
 #include "server/keyspace/request/replies.h"
 #include "server/net/net_int.h"
 #include "server/repl/primary/replicas.h"
@@ -234,6 +235,7 @@ static void replace_part(struct client *c, struct resp_chunk *first, struct resp
     struct resp_chunk *before = NULL, *last = w->last;
     for (struct resp_chunk *at = c->out_first; at != first; at = at->next)
         before = at;
+    if (c->session.numbering) c->session.numbering->rewritten = c->session.numbering->collected;
     c->session.unsent_bytes += resp_writer_bytes(w);
     c->session.unsent_memory += resp_writer_memory(w);
     struct resp_chunk *chain = resp_writer_take(w);
@@ -449,6 +451,7 @@ static void collect(struct client *c) {
     }
     join_loans(chain, &last, &memory, pool);
     c->session.unsent_bytes += bytes;
+    if (c->session.numbering) c->session.numbering->collected += bytes;
     uint64_t position = needed_position(c);
     bool withheld = unlikely(c->net->withheld == NET_WITHHELD_ALL) &&
                     !(c->session.flags & (SESSION_REPLICA | SESSION_PEER));
@@ -526,7 +529,7 @@ static void flush(struct client *c) {
     else if (c->out_first && send_some(c))
         return;
     if (unlikely(c->session.flags & SESSION_CLOSE_AFTER_REPLY) && c->out_first == NULL) {
-        if (c->heir) c->state |= CLIENT_LEAVES;
+        if (c->state & CLIENT_HAS_HEIR) c->state |= CLIENT_LEAVES;
         client_close_soon(c, "Client closed connection");
     }
 }

@@ -13,6 +13,7 @@
 #include "common/base/split.h"
 #include "common/io/io.h"
 #include "common/protocol/verbs.h"
+#include "server/exec/numbered.h"
 #include "server/keyspace/request/unit.h"
 #include "server/memory/budget/budget.h"
 #include <inttypes.h>
@@ -34,7 +35,7 @@ struct receipt {
     char bytes[]; /* the key, then the contents */
 };
 
-struct receipt_table {
+struct named_table {
     struct map by_key;
     struct link by_age;
     size_t bytes;
@@ -45,7 +46,8 @@ struct receipts {
     struct exec *exec;
     struct keyspace *keyspace;
     struct io *io;
-    struct receipt_table outcomes, fences;
+    struct inquiries *inquiries;
+    struct named_table outcomes, fences;
     struct link drafts;
     struct map names; /* session id ─► its latest struct request_name (owned) */
     size_t booked_bytes;
@@ -70,7 +72,7 @@ static size_t bytes_of(const struct receipt *e) {
     return mem_good_size(sizeof(*e) + e->key_len + e->len) + e->key_len;
 }
 
-static void remove_entry(struct receipt_table *table, struct receipt *e) {
+static void remove_entry(struct named_table *table, struct receipt *e) {
     map_remove(&table->by_key, key_of(e));
     list_remove(&e->by_age);
     list_remove(&e->in_drafts);
@@ -78,11 +80,11 @@ static void remove_entry(struct receipt_table *table, struct receipt *e) {
     mem_free(e);
 }
 
-static struct receipt *oldest_of(const struct receipt_table *table) {
+static struct receipt *oldest_of(const struct named_table *table) {
     return list_empty(&table->by_age) ? NULL : LIST_OWNER(table->by_age.next, struct receipt, by_age);
 }
 
-static void drop_oldest(struct receipt_table *table) {
+static void drop_oldest(struct named_table *table) {
     table->complete_since_us = oldest_of(table)->arrived_us;
     remove_entry(table, oldest_of(table));
 }
@@ -94,7 +96,7 @@ static void exempt(struct receipts *r) {
 
 /* A request that the proxy has given up may run after its sender's next one, whose receipt must stay. */
 static void store(struct receipts *r, char kind, uint64_t number, struct slice key, struct slice contents) {
-    struct receipt_table *table = kind == KIND_FENCE ? &r->fences : &r->outcomes;
+    struct named_table *table = kind == KIND_FENCE ? &r->fences : &r->outcomes;
     struct receipt *earlier = map_get(&table->by_key, key);
     if (earlier && earlier->number > number) return;
     struct receipt *e = mem_alloc(sizeof(*e) + key.len + contents.len);
@@ -116,7 +118,7 @@ static void store(struct receipts *r, char kind, uint64_t number, struct slice k
     exempt(r);
 }
 
-static void expire(struct receipt_table *table, int64_t before_us) {
+static void expire(struct named_table *table, int64_t before_us) {
     for (int i = 0; i < TICK_DROPS_MAX && oldest_of(table) && oldest_of(table)->arrived_us < before_us; i++)
         drop_oldest(table);
     map_shrink(&table->by_key);
@@ -130,7 +132,7 @@ void receipts_tick(struct receipts *r) {
     exempt(r);
 }
 
-static void empty(struct receipt_table *table, int64_t now_us) {
+static void empty(struct named_table *table, int64_t now_us) {
     while (oldest_of(table))
         remove_entry(table, oldest_of(table));
     map_shrink(&table->by_key);
@@ -157,6 +159,10 @@ static void write_entry(struct receipts *r, char kind, uint64_t number, struct s
 
 void receipts_write(struct receipts *r, const struct request_name *name, enum receipt_kind kind,
                     struct slice contents) {
+    if (name->id) {
+        receipt_table_write(&r->inquiries->table, name->id, name->number, kind, contents);
+        return;
+    }
     if (contents.len > CONTENTS_MAX) kind = RECEIPT_NO_REPLY;
     write_entry(r, (char)kind, name->number, sender_of(name),
                 kind == RECEIPT_NO_REPLY ? SLICE("") : contents);
@@ -228,8 +234,9 @@ static bool is_capability(const struct command_spec *spec) {
 static struct exec_verdict take_name(void *receipts, struct call *call) {
     struct receipts *r = receipts;
     struct session *s = call->session;
-    struct request_name name;
-    if (!verb_is(call->argv, call->argc, VERB_NAME) || s->flags & SESSION_MULTI) return EXEC_PASS;
+    struct request_name name = {0};
+    if (!verb_is(call->argv, call->argc, VERB_NAME)) return inquiries_take_verb(r->inquiries, call);
+    if (s->flags & (SESSION_MULTI | SESSION_NUMBERED)) return EXEC_PASS;
     if (!parse_name(call->argv[3], &name)) return exec_refusal("ERR A name is a sender and a number above 0");
     struct request_name *kept = map_get(&r->names, id_of(s));
     if (kept == NULL) map_put(&r->names, id_of(s), kept = mem_alloc(sizeof(*kept)));
@@ -250,11 +257,19 @@ bool receipts_are_possible(const struct exec *x) {
 }
 
 struct request_name receipts_name_of(const struct receipts *r, const struct session *s) {
+    const struct numbering *n = s->numbering;
+    if (n)
+        return (struct request_name){.number = numbered_name(n).number,
+                                     .id = numbered_name(n).sender,
+                                     .is_repeat = n->repeat.at == n->number,
+                                     .connection = n->sender->id};
     if (!(s->flags & SESSION_NAMED)) return (struct request_name){0};
     return *(const struct request_name *)map_get(&r->names, id_of(s));
 }
 
 bool receipts_is_fenced(const struct receipts *r, const struct request_name *name) {
+    const struct receipt_sender *sender = receipt_sender_find(&r->inquiries->table, name->connection);
+    if (name->connection) return sender && sender->is_fenced;
     const struct receipt *fence = name->number ? map_get(&r->fences.by_key, sender_of(name)) : NULL;
     return fence && fence->number >= name->number;
 }
@@ -289,6 +304,7 @@ static struct exec_verdict run_named(void *receipts, struct call *call) {
     if (receipts_is_fenced(r, &name)) return exec_refusal(RECEIPT_FENCED_ERROR);
     struct resp_mark mark = resp_mark(call->reply);
     uint64_t dirty = ks->dirty;
+    numbered_end_run(r->exec); /* the write of a numbered session may have woken it */
     unit_enclose_begin(ks);
     exec_run(r->exec, call);
     bool wrote = ks->unit.enclosure_is_open || ks->dirty != dirty;
@@ -326,30 +342,12 @@ static void answer_inquiry(const struct receipts *r, const struct request_name *
     }
 }
 
-/* With `acks`, the answer waits until the fence is on the replicas. So it holds for every successor, and a
- * primary that was replaced without knowing it gives none. It may repeat the reply to a write of any key, so
- * it waits for every promise. The fence counts as a write to its sender's name alone, and delays no reader.
- */
-static void await_fence(struct receipts *r, struct session *s, const struct request_name *name) {
-    struct durability *d = exec_durability(r->exec);
-    struct commit_gate *gate = exec_commit_gate(r->exec);
-    uint64_t hash = hash_slice(&r->keyspace->secret, sender_of(name));
-    for (unsigned line = PROMISE_REPLICAS; line < PROMISE_LINES; line++)
-        if (d->active >> line & 1)
-            commit_gate_wrote(&d->lines[line], hash, r->keyspace->unit.stream_position);
-    durability_note_all(d, s, false);
-    if (gate->promised) commit_gate_saw_all(gate, s);
-}
-
 bool receipts_take_inquiry(struct receipts *r, struct call *call, bool may_write) {
-    struct request_name name;
+    struct request_name name = {0};
     if (!parse_name(call->argv[3], &name)) return false;
-    if (!may_write || exec_has_yielded(r->exec)) {
-        resp_error(call->reply, "TRYAGAIN This server takes no writes now");
-        return true;
-    }
+    if (!inquiries_may_fence(r->inquiries, call, may_write)) return true;
     write_entry(r, KIND_FENCE, name.number, sender_of(&name), SLICE(""));
-    await_fence(r, call->session, &name);
+    inquiries_await_fence(r->inquiries, call->session, sender_of(&name));
     answer_inquiry(r, &name, call->reply);
     return true;
 }
@@ -376,6 +374,7 @@ void receipts_complete_drafts(struct receipts *r,
                               enum receipt_kind (*complete)(void *owner, struct slice draft,
                                                             struct buf *reply),
                               void *owner) {
+    receipt_table_complete_drafts(&r->inquiries->table, complete, owner);
     while (complete_one(r, complete, owner)) {
     }
 }
@@ -390,12 +389,14 @@ void receipts_journal_part(struct keyspace *ks, struct slice item) {
 
 /* --- life --- */
 
-struct receipts *receipts_create(struct exec *x, struct keyspace *ks, struct io *io) {
+struct receipts *receipts_create(struct exec *x, struct keyspace *ks, struct io *io,
+                                 struct inquiries *inquiries) {
     struct receipts *r = mem_zalloc(sizeof(*r));
-    struct receipt_table *tables[] = {&r->outcomes, &r->fences};
+    struct named_table *tables[] = {&r->outcomes, &r->fences};
     r->exec = x;
     r->keyspace = ks;
     r->io = io;
+    r->inquiries = inquiries;
     for (size_t i = 0; i < sizeof(tables) / sizeof(tables[0]); i++) {
         map_init(&tables[i]->by_key, hash_slice(&ks->secret, SLICE("receipts")));
         list_init(&tables[i]->by_age);

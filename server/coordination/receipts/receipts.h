@@ -1,16 +1,16 @@
-/* Receipts: how a proxy learns the outcome of a write whose reply was lost (docs/internals/receipts.md).
+/* The receipts of proxies up to release 0.5.0, which name single requests (docs/internals/receipts.md). And
+ * what transactions across shards need of both these and the receipts of numbered connections.
  *
  *      proxy       CLIENT CAPA torc-name "<sender> <number>"   BRPOP jobs 0
  *      stream      MULTI   RPOP jobs   PING "torc-receipt <name and reply>"   EXEC
  *      proxy       CLIENT CAPA torc-receipt "<sender> <number>"   to the successor, after a failover
  *
- * A name applies to the next request, or to all from MULTI to EXEC. A sender's numbers grow, and only its
- * latest receipt is kept. Receipts are in memory and in the replication stream, and in no file. */
+ * Such a name applies to the next request, or to all from MULTI to EXEC. A sender's numbers grow, and only
+ * its latest receipt is kept, in memory and in the replication stream. */
 #ifndef TORC_RECEIPTS_RECEIPTS_H
 #define TORC_RECEIPTS_RECEIPTS_H
 
-#include "server/exec/exec.h"
-#include "server/keyspace/state/registry.h"
+#include "server/coordination/receipts/inquiries.h"
 
 #define RECEIPT_SENDER_MAX   48
 #define RECEIPT_FENCED_ERROR "ERR The proxy has withdrawn this request. Nothing was executed"
@@ -20,6 +20,10 @@ struct receipts;
 
 struct request_name {
     uint64_t number; /* 0: the request has no name */
+    /* On a numbered connection: */
+    uint64_t id, connection; /* the senders of its first attempt, and of this one */
+    bool is_repeat;
+    /* Otherwise: */
     uint8_t sender_len;
     char sender[RECEIPT_SENDER_MAX];
 };
@@ -27,8 +31,9 @@ struct request_name {
 /* Its owner is the struct receipts. */
 extern const struct state_kind receipts_state;
 
-/* Adds the hooks. Both are borrowed. */
-struct receipts *receipts_create(struct exec *x, struct keyspace *ks, struct io *io);
+/* Adds the hooks. All are borrowed. */
+struct receipts *receipts_create(struct exec *x, struct keyspace *ks, struct io *io,
+                                 struct inquiries *inquiries);
 void receipts_destroy(struct receipts **r);
 void receipts_tick(struct receipts *r);
 /* Whether a name can reach its hook, which rename-command may prevent. */
@@ -44,11 +49,6 @@ struct request_name receipts_name_of(const struct receipts *r, const struct sess
 /* Whether the proxy has inquired about this request, which therefore must not run any more. */
 bool receipts_is_fenced(const struct receipts *r, const struct request_name *name);
 
-enum receipt_kind {
-    RECEIPT_REPLY = 'R',
-    RECEIPT_DRAFT = 'D',    /* other shards have parts of the reply; the contents are opaque here */
-    RECEIPT_NO_REPLY = 'N', /* the request has run, but its reply is not kept */
-};
 void receipts_write(struct receipts *r, const struct request_name *name, enum receipt_kind kind,
                     struct slice contents);
 /* Offers each draft to `complete`, which returns RECEIPT_DRAFT to leave it as it is. */

@@ -77,8 +77,8 @@ static void serve_state(const struct shadow *shadow) {
     const struct keyspace *ks = shadow->keyspace;
     STATE_FOR(entry, ks) {
         const struct buf *items = &shadow->states[entry - ks->states];
-        if (entry->kind->clear == NULL || (!entry->kind->is_never_saved && holds_exactly(entry, items)))
-            continue;
+        bool may_stay = !entry->kind->is_never_saved && !entry->kind->is_always_cleared;
+        if (entry->kind->clear == NULL || (may_stay && holds_exactly(entry, items))) continue;
         entry->kind->clear(entry->owner);
         for (size_t at = 0, len; at < items->len; at += sizeof(len) + len) {
             memcpy(&len, items->ptr + at, sizeof(len));

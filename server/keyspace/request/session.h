@@ -60,7 +60,9 @@ enum session_flags {
     SESSION_HALTS_WAITS = 1ull << 36,   /* sent torc-halt with VERB_HALT_WAITS */
     SESSION_REPLY_REFUSED = 1ull << 37, /* see session_refuse_reply */
     SESSION_LEFT_IN_HOLD =
-        1ull << 38, /* its connection has ended in a brief hold, and its requests still run */
+        1ull << 38,                /* its connection has ended in a brief hold, and its requests still run */
+    SESSION_NUMBERED = 1ull << 39, /* sent CLIENT CAPA torc-sender: see server/exec/numbered.h */
+    SESSION_REPEATS = 1ull << 40,  /* has sent CLIENT CAPA torc-repeat */
 };
 
 /* What a proxy has said, by CLIENT CAPA, about this server's share of the keys. Any value but the first also
@@ -86,6 +88,8 @@ struct session_ops {
     void (*check_output_limit)(struct session *s);
     /* The bytes that have been received behind this request of the running batch. */
     struct slice (*input_behind)(struct session *s, const struct exec_request *r);
+    /* The first of the chunks that it has taken from `reply`, which have `unsent_bytes` in all. */
+    const struct resp_chunk *(*unsent_output)(struct session *s);
     /* A replayed command, also one inside EXEC, has just replied with an error. */
     void (*command_failed)(const struct call *call);
 };
@@ -98,6 +102,7 @@ struct large_arg {
 
 struct fieldsets;       /* common/connection/fieldsets.h */
 struct multi_state;     /* server/exec/multi.c */
+struct numbering;       /* server/exec/numbered.h */
 struct pubsub_member;   /* server/pubsub */
 struct wait;            /* server/keyspace/request/wait.h */
 struct acl_user;        /* server/acl */
@@ -130,6 +135,7 @@ struct session {
     const struct acl_user *user;             /* borrowed; NULL: no rights are checked */
     struct durability_wait *durability_wait; /* owned: what its replies wait for besides; NULL: nothing */
     struct replica *replica;                 /* owned by repl; NULL: it never said that it replicates */
+    struct numbering *numbering;             /* owned by exec; NULL without SESSION_NUMBERED */
     struct fieldsets *fieldsets;             /* owned; NULL until it uses HIMPORT */
 };
 

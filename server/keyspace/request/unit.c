@@ -257,6 +257,14 @@ void unit_enclose_end(struct keyspace *ks) {
     u->encloses = u->enclosure_is_open = false;
 }
 
+void unit_append_message(struct keyspace *ks, struct slice text, bool to_stream) {
+    struct unit *u = &ks->unit;
+    const struct slice argv[] = {SLICE("PING"), text};
+    must(!u->exec_journaled);
+    append_to(&u->sinks[SINK_FILE], &u->journal_position, -1, argv, 2);
+    if (to_stream) append_to(&u->sinks[SINK_STREAM], &u->stream_position, -1, argv, 2);
+}
+
 /* MULTI or EXEC, where there are several records between them. */
 static void append_bracket(struct keyspace *ks, struct slice word) {
     struct unit *u = &ks->unit;

@@ -85,6 +85,8 @@ void unit_end(struct keyspace *ks, struct call *call);
  * Unlike within unit_exec_begin, none is held back, so its position is known after each command. */
 void unit_enclose_begin(struct keyspace *ks);
 void unit_enclose_end(struct keyspace *ks);
+/* Journals `PING <text>` at once, outside the records of any command. No transaction may have begun. */
+void unit_append_message(struct keyspace *ks, struct slice text, bool to_stream);
 void unit_deinit(struct keyspace *ks);
 
 /* --- for borrowed.h --- */

@@ -1,0 +1,225 @@
+/* See numbered.h. A request gets a receipt if it has changed something, or if it is a further attempt. Any
+ * other is only noted among the unsent reads. */
+#include "server/exec/numbered.h"
+#include "common/base/mem.h"
+#include "common/commands/keys.h"
+#include "common/resp/resp_reply.h"
+#include "server/exec/exec_int.h"
+#include "server/keyspace/request/unit.h"
+#include <sys/param.h>
+
+void numbered_use_table(struct exec *x, struct receipt_table *table) {
+    x->receipts = table;
+}
+
+void numbered_start(struct exec *x, struct session *s, struct receipt_sender *sender, uint64_t number) {
+    s->numbering = mem_alloc(sizeof(*s->numbering));
+    *s->numbering = (struct numbering){.sender = sender, .number = number, .collected = s->unsent_bytes};
+    s->flags |= SESSION_NUMBERED;
+    receipt_sender_set_session(x->receipts, sender, s);
+}
+
+void numbered_stop(struct exec *x, struct session *s) {
+    if (s->numbering == NULL) return;
+    receipt_sender_set_session(x->receipts, s->numbering->sender, NULL);
+    unsent_reads_deinit(&s->numbering->reads);
+    buf_deinit(&s->numbering->hashes);
+    mem_free(s->numbering);
+    s->numbering = NULL;
+    s->flags &= ~(uint64_t)SESSION_NUMBERED;
+}
+
+void numbered_end_run(struct exec *x) {
+    struct unit *u = &x->keyspace->unit;
+    u->encloses = u->enclosure_is_open; /* receipts alone need no MULTI */
+    receipt_table_flush(x->receipts);
+    unit_enclose_end(x->keyspace);
+}
+
+/* --- replies --- */
+
+static inline uint64_t output_position(const struct session *s) {
+    return s->numbering->collected + resp_writer_bytes(&s->reply);
+}
+
+/* Replies before this position cannot be read any more. */
+static inline uint64_t sent_position(const struct session *s) {
+    const struct numbering *n = s->numbering;
+    return MAX(n->collected - MIN(s->unsent_bytes, n->collected), n->rewritten);
+}
+
+static __attribute__((noinline)) struct slice copy_output(struct exec *x, struct session *s, uint64_t start,
+                                                          size_t len) {
+    const struct resp_writer *w = &s->reply;
+    uint64_t collected = s->numbering->collected;
+    const struct resp_chunk *c = start < collected ? s->ops->unsent_output(s) : w->first;
+    size_t skip = (size_t)(start - collected) + (start < collected ? s->unsent_bytes : 0);
+    buf_recycle(&x->receipt_reply);
+    for (; x->receipt_reply.len < len; c = c->next) {
+        size_t chunk_len = c == w->last ? (size_t)(w->pos - c->bytes) : c->len,
+               skipped = MIN(skip, chunk_len);
+        buf_append(&x->receipt_reply, resp_chunk_bytes(c) + skipped,
+                   MIN(chunk_len - skipped, len - x->receipt_reply.len));
+        skip -= skipped;
+    }
+    return buf_slice(&x->receipt_reply);
+}
+
+/* The proxy sends the request again after these errors, which say that it has not run. */
+static __attribute__((noinline)) bool asks_for_resend(struct slice reply) {
+    static const enum error_code codes[] = {
+        ERROR_ASK,      ERROR_CLUSTERDOWN, ERROR_CROSSSLOT,  ERROR_EXECABORT, ERROR_LOADING,
+        ERROR_MOVED,    ERROR_NOSCRIPT,    ERROR_NOTHOME,    ERROR_NOTLOCAL,  ERROR_READONLY,
+        ERROR_REPLYOOM, ERROR_TRYAGAIN,    ERROR_UNCONFIRMED};
+    for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++)
+        if (resp_is_error(reply, codes[i])) return true;
+    return false;
+}
+
+static inline void keep(struct exec *x, struct session *s, struct receipt_sender *sender, uint64_t number,
+                        uint64_t start, size_t len) {
+    const struct resp_writer *w = &s->reply;
+    if (unlikely(len > RECEIPT_BYTES_MAX || w->discards)) {
+        receipt_table_add(x->receipts, sender, number, RECEIPT_NO_REPLY, SLICE(""));
+        return;
+    }
+    uint64_t last_chunk = s->numbering->collected + w->sealed_bytes;
+    struct slice reply = likely(start >= last_chunk)
+                             ? (struct slice){w->last->bytes + (start - last_chunk), len}
+                             : copy_output(x, s, start, len);
+    if (likely(reply.ptr[0] != '-') || !asks_for_resend(reply))
+        receipt_table_add(x->receipts, sender, number, RECEIPT_REPLY, reply);
+}
+
+/* --- keys --- */
+
+void numbered_note_keys(struct numbering *n, const struct call *call) {
+    int single = command_key_single(call->spec);
+    if (likely(single > 0 && single < call->argc)) {
+        buf_append(&n->hashes, &(uint64_t){call_hash(call, single)}, sizeof(uint64_t));
+        return;
+    }
+    struct key_refs keys;
+    key_refs_init(&keys);
+    if (command_keys(call->spec, call->argv, call->argc, &keys) == KEYS_OK)
+        for (int i = 0; i < keys.count; i++)
+            buf_append(&n->hashes, &(uint64_t){call_hash(call, keys.refs[i].pos)}, sizeof(uint64_t));
+    key_refs_deinit(&keys);
+}
+
+/* Those of the commands that it has run, or else its own. */
+static inline const uint64_t *hashes_of(const struct call *call, size_t *count) {
+    const struct key_hashes *known = &call->hashes;
+    struct numbering *n = call->session->numbering;
+    *count = known->count;
+    if (likely(!n->runs_commands)) {
+        if (likely(known->all) || known->first + known->count * known->step >= call->argc) return known->hash;
+        if (call->spec && command_arity_ok(call->spec, call->argc)) numbered_note_keys(n, call);
+    }
+    *count = n->hashes.len / sizeof(uint64_t);
+    return (const uint64_t *)(const void *)n->hashes.ptr;
+}
+
+struct reader {
+    struct exec *exec;
+    struct session *session;
+};
+
+static void keep_read(void *reader, const struct unsent_read *read) {
+    const struct reader *r = reader;
+    struct receipt_sender *sender = r->session->numbering->sender;
+    if (receipt_find(sender, read->number) == NULL)
+        keep(r->exec, r->session, sender, read->number, read->start, read->len);
+}
+
+/* --- around a request --- */
+
+/* It grows with every change, also one that only the journal shows. */
+static inline uint64_t changes_of(const struct keyspace *ks) {
+    return ks->dirty + ks->unit.effects + ks->unit.journal_position + ks->unit.stream_position;
+}
+
+/* Any other command may begin a snapshot, or write to the stream by itself, so it has a run of its own. */
+static inline bool may_share_run(const struct command_spec *spec) {
+    return spec->key_spec_count || spec->id == CMD_EXEC || spec->id == CMD_MULTI || spec->acl & ACL_PUBSUB;
+}
+
+inline bool numbered_before(struct exec *x, struct session *s, const struct command_spec *spec) {
+    struct numbering *n = s->numbering;
+    n->reply_start = output_position(s);
+    if (unlikely(spec == NULL) || (spec->flags & COMMAND_READONLY && !x->may_script[spec->id])) return true;
+    if (unlikely(n->sender->is_fenced)) {
+        session_close(s, false);
+        return false;
+    }
+    if (unlikely(x->yield.suspended) || spec->id == CMD_CLIENT) return true; /* it changes no data */
+    n->may_write = true;
+    n->runs_commands = x->may_script[spec->id];
+    n->has_own_run = !may_share_run(spec);
+    if (unlikely(n->has_own_run)) numbered_end_run(x);
+    n->changes_before = changes_of(x->keyspace);
+    if (spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE) || n->runs_commands || spec->sub_count)
+        x->keyspace->unit.encloses = true;
+    return true;
+}
+
+/* A pop may wait for longer than the horizon is old, so the successors must know its sender. A coordinator
+ * writes its receipts itself. */
+static __attribute__((noinline)) void after_waiting_began(struct exec *x, struct session *s) {
+    const struct numbering *n = s->numbering;
+    if (!n->may_write || session_is_held(s) || s->flags & SESSION_HALTED || x->keyspace->follows) return;
+    struct receipt_name name = numbered_name(n);
+    struct receipt_sender *sender = receipt_sender_get(x->receipts, name.sender);
+    if (s->wait->kind == WAIT_FOR_KEY && !sender->is_data)
+        receipt_table_mention(x->receipts, sender);
+    else if (s->wait->kind > WAIT_FOR_SERVERS && changes_of(x->keyspace) != n->changes_before)
+        receipt_table_add(x->receipts, sender, name.number, RECEIPT_NO_REPLY, SLICE(""));
+}
+
+static inline void after_reply(struct exec *x, const struct call *call) {
+    struct session *s = call->session;
+    struct numbering *n = s->numbering;
+    size_t len = (size_t)(output_position(s) - n->reply_start), count;
+    if (unlikely(len == 0 || len > SIZE_MAX / 2)) return; /* the connection is closing */
+    const uint64_t *hashes = hashes_of(call, &count);
+    bool has_changed = n->may_write && changes_of(x->keyspace) != n->changes_before;
+    if (has_changed) {
+        const struct unsent_read *oldest = unsent_reads_trim(&n->reads, sent_position(s));
+        n->sender->passed = (oldest ? oldest->number : n->number) - 1;
+        for (size_t i = 0; oldest && i < count; i++)
+            unsent_reads_take(&n->reads, hashes[i], keep_read, &(struct reader){x, s});
+    }
+    if (unlikely(n->repeat.at == n->number)) {
+        if (!x->keyspace->follows && !x->keyspace->frozen && !x->yield.suspended)
+            keep(x, s, receipt_sender_get(x->receipts, n->repeat.name.sender), n->repeat.name.number,
+                 n->reply_start, len);
+    } else if (has_changed) {
+        keep(x, s, n->sender, n->number, n->reply_start, len);
+    } else {
+        for (size_t i = 0; i < count; i++) {
+            if (unlikely(unsent_reads_are_full(&n->reads))) unsent_reads_grow(&n->reads, sent_position(s));
+            unsent_reads_add(&n->reads, n->number, hashes[i], n->reply_start, (uint32_t)MIN(len, UINT32_MAX));
+        }
+    }
+}
+
+inline void numbered_after(struct exec *x, const struct call *call) {
+    struct session *s = call->session;
+    struct numbering *n = s->numbering;
+    if (unlikely(s->flags & (SESSION_BLOCKED | SESSION_HALTED)))
+        after_waiting_began(x, s);
+    else if (likely(!(s->flags & SESSION_MULTI)))
+        after_reply(x, call);
+    if (unlikely(n->hashes.len != 0)) buf_recycle(&n->hashes);
+    if (!n->may_write) return;
+    n->may_write = n->runs_commands = false;
+    if (unlikely(n->has_own_run)) numbered_end_run(x);
+}
+
+/* The script's own records come later, and need their transaction then. */
+void numbered_before_yield(struct exec *x) {
+    struct unit *u = &x->keyspace->unit;
+    if (!u->encloses || u->exec_journaled) return;
+    numbered_end_run(x);
+    u->encloses = true;
+}

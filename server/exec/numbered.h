@@ -1,0 +1,63 @@
+/* The requests of a proxy's connection are numbered, and leave receipts (docs/internals/receipts.md).
+ *
+ *      requests   GET a   INCR b   SET a 1
+ *      stream     MULTI   INCR b   SET a 1   PING "torc-run <the three replies>"   EXEC
+ *
+ * A *run* is the requests that a session has in a row in one batch. Its writes and their receipts are one
+ * transaction of the stream. The append-only file needs no MULTI, because a run is within one group. */
+#ifndef TORC_EXEC_NUMBERED_H
+#define TORC_EXEC_NUMBERED_H
+
+#include "server/exec/unsent_reads.h"
+#include "server/keyspace/request/call.h"
+#include "server/keyspace/state/receipt_table.h"
+
+struct exec;
+
+struct receipt_name {
+    uint64_t sender, number;
+};
+
+/* Of a session with SESSION_NUMBERED. */
+struct numbering {
+    struct receipt_sender *sender; /* borrowed */
+    uint64_t number;               /* of its latest request */
+    struct {
+        uint64_t at; /* the request with this number is a further attempt of that one: */
+        struct receipt_name name;
+        int64_t age_ms, told_ms; /* how old that was, and when */
+    } repeat;
+    /* Positions in all its output: */
+    uint64_t collected; /* what the connection has taken from the session's writer */
+    uint64_t rewritten; /* replies before this one may have been replaced */
+    struct unsent_reads reads;
+    /* Of the running request: */
+    uint64_t reply_start, changes_before;
+    bool may_write, has_own_run;
+    bool runs_commands; /* it is an EXEC or a script */
+    struct buf hashes;  /* of its keys, unless the batch has them all */
+};
+
+void numbered_use_table(struct exec *x, struct receipt_table *table); /* borrowed */
+/* Both are borrowed. The session's current request has this number. */
+void numbered_start(struct exec *x, struct session *s, struct receipt_sender *sender, uint64_t number);
+void numbered_stop(struct exec *x, struct session *s);
+
+/* That of the first attempt of the session's current request. */
+static inline struct receipt_name numbered_name(const struct numbering *n) {
+    return n->repeat.at == n->number ? n->repeat.name : (struct receipt_name){n->sender->id, n->number};
+}
+
+/* Ends the run: journals its receipts, and ends its transaction in the stream. */
+void numbered_end_run(struct exec *x);
+
+/* --- for dispatch --- */
+
+/* Around each attempt to run a request. `spec` may be NULL. After false, the session is closed instead. */
+bool numbered_before(struct exec *x, struct session *s, const struct command_spec *spec);
+void numbered_after(struct exec *x, const struct call *call);
+void numbered_before_yield(struct exec *x);
+/* For each command inside an EXEC or a script of a numbered session. */
+void numbered_note_keys(struct numbering *n, const struct call *call);
+
+#endif
