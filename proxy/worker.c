@@ -31,6 +31,7 @@
 #include "proxy/ordering/held.h"
 #include "proxy/ordering/overdue.h"
 #include "proxy/ordering/probe.h"
+#include "proxy/ordering/recovery.h"
 #include "proxy/ordering/redirect.h"
 #include "proxy/regional/regional.h"
 #include "proxy/servers/health.h"
@@ -176,6 +177,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     servers_init(&w->servers, t);
     w->servers.traffic.halted = halts_sort;
     w->servers.traffic.times_out = overdue_note;
+    w->servers.traffic.collects = recovery_collects;
     w->servers.traffic.unblocks = departure_on_reply;
     if (index == 0) {
         publisher_create(&w->servers);

@@ -45,40 +45,16 @@ static void reply_passed(struct client *c) {
     buf_recycle(&c->pushes);
 }
 
-static void note_error(struct client *c, const struct command_spec *spec, struct slice error) {
-    struct failed_writes *failed = &c->order.failed;
-    if (spec == NULL || !order_write_effect(spec) || c->thread->conf->sentinels == NULL) return;
-    error = error_cause(error);
-    if (!error_is(error, ERROR_MAY_HAVE_RUN) && !error_is(error, ERROR_CLUSTERDOWN) &&
-        !error_is(error, ERROR_BUSY) && !error_is(error, ERROR_LOADING))
+/* Another failover may yet bring back the attempt whose reply was lost. */
+static void doubt_error(struct request *r) {
+    if (r->may_have_run ||
+        (!request_has_error(r, ERROR_CLUSTERDOWN) && !request_has_error(r, ERROR_TRYAGAIN)))
         return;
-    if (failed->input_bytes == 0 && c->held == NULL) *failed = (struct failed_writes){0};
-    failed->effects |= order_write_effect(spec);
-    failed->input_bytes = SIZE_MAX; /* until more arrives */
-    failed->last_serial = c->last ? c->last->serial : 0;
-}
-
-/* Libraries resend what is unanswered, so such a write would run again and again while the shard is down. */
-static bool holds_reply_to_write(const struct client *c) {
-    for (const struct request *r = c->first; r; r = r->next)
-        if (r->spec && order_has_effect(r->spec) && r->flags & REQUEST_ANSWERED && r->reply.len &&
-            r->reply.ptr[0] != '-')
-            return true;
-    return false;
-}
-
-/* Whether a failure closes the connection, as a crash of Redis would. An error reply ends the workers of
- * Celery and RQ, those of BullMQ if it answers a script, and Socket.IO's servers if it answers a message. */
-static bool would_end_worker(const struct client *c, const struct request *r) {
-    if (c->thread->conf->set_timeout_ms || c->thread->conf->sentinels == NULL) return false;
-    if (r->spec == NULL || r->may_have_run) return false;
-    bool is_script = r->spec->acl & ACL_SCRIPTING && r->spec->key_spec_count;
-    if (!c->awaits_jobs && !c->declares_queues && !is_script && !(r->spec->acl & ACL_PUBSUB) &&
-        r->spec->route_kind != ROUTE_KIND_BLOCK_OPTION)
-        return false;
-    return request_has_error(r, ERROR_MAY_HAVE_RUN) ||
-           (request_has_error(r, ERROR_CLUSTERDOWN) && !request_has_error(r, ERROR_SLOT_UNSERVED) &&
-            !holds_reply_to_write(c));
+    buf_clear(&r->reply);
+    buf_printf(
+        &r->reply,
+        "-ERR shard '%s' did not reply, and is unavailable; if it was a write it may have happened\r\n",
+        r->name->shard);
 }
 
 /* A reply that stops in the middle can be followed by nothing that its client would understand. */
@@ -91,14 +67,11 @@ static void answered(struct request *r) {
     }
     if (c->flags & CLIENT_MID_REPLY && c->first == r) reply_passed(c);
     bool has_error = unlikely(r->reply.len && r->reply.ptr[0] == '-');
-    if (has_error && !r->may_have_run)
-        note_error(c, r->spec, (struct slice){r->reply.ptr + 1, r->reply.len - 1});
-    if (!has_error || !(request_has_error(r, ERROR_REPLYOOM) || would_end_worker(c, r))) {
-        client_advance(c);
-        return;
-    }
+    if (has_error && r->name) doubt_error(r);
+    bool closes = has_error && request_has_error(r, ERROR_REPLYOOM);
+    client_advance(c);
+    if (likely(!closes)) return;
     /* The server has run nothing behind a refused read, and none of it may be sent again. */
-    if (request_has_error(r, ERROR_REPLYOOM)) client_advance(c);
     client_flush(c);
     client_close(c, false);
 }
@@ -260,7 +233,6 @@ void client_reply_end(struct client *c) {
     struct thread *t = c->thread;
     const struct resp_writer *used = t->own_reply.error_count ? &t->own_reply : &c->out.writer;
     if (unlikely(used->error_count != 0)) {
-        note_error(c, c->last_command, slice_of(used->error_code));
         call_stats_count_error(c->clients->calls, c->last_command,
                                c->is_admitted ? CALL_ADMITTED : CALL_NOT_ADMITTED,
                                slice_of(used->error_code));
@@ -477,8 +449,7 @@ static void on_recv(struct io_stream *s, struct io_buf buf) {
     c->thread->stats.bytes_in += buf.len;
     c->order.last_reservation = 0;
     bool was_idle = c->first == NULL;
-    if (unlikely(c->order.failed.input_bytes > c->tail_len - c->tail_pos))
-        c->order.failed.input_bytes = c->tail_len - c->tail_pos;
+    if (unlikely(c->outage_since_us != 0) && was_idle && !c->wait) c->outage_since_us = 0;
     if (c->wait) {
         tail_append(c, buf.bytes, buf.len);
         settle(c);
@@ -672,6 +643,7 @@ static void on_eof(struct io_stream *s, int error) {
         end_blocking(c);
     else if (c->first == NULL && !c->wait)
         client_close(c, true);
+    if (c->outage_since_us) client_close(c, true); /* its input is dropped (ordering/outage.h) */
     c->clients->hooks->abandons(c);
 }
 

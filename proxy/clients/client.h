@@ -49,7 +49,6 @@ enum client_flags {
     CLIENT_GONE = 1 << 26,         /* its connection has failed: its input is still run, its output dropped */
     CLIENT_DETOURS = 1 << 28,      /* has left a shared connection, until its queue is empty (detour.h) */
     CLIENT_REDIRECTS = 1 << 29,    /* has sent CLIENT CAPA redirect; only filters look at it */
-    CLIENT_WORKER = 1 << 30,       /* has taken or recorded a job (ordering/recovery.h) */
     CLIENT_SENDS_AHEAD = 1u << 31, /* does not read, perhaps until it has sent a whole pipeline */
 };
 
@@ -211,9 +210,8 @@ struct client {
     int64_t unread_us;          /* since when its output is over the soft limit; 0: it is not */
     const struct command_spec *last_command;
     uint64_t extended_serial; /* of the request that waits without a limit (ordering/outage.h) */
-    bool awaits_jobs;         /* a worker that has sent a blocking pop, or has recorded a job */
-    bool declares_queues;     /* it may be a Celery worker that reconnects */
-    bool is_admitted;         /* that command has passed the proxy's checks, and was not queued */
+    int64_t outage_since_us;  /* when a request first met one, since it was last idle; 0: none has */
+    bool is_admitted;         /* its last command has passed the proxy's checks, and was not queued */
     struct {
         bool takes_mark, snapshot_only, functions_only;
     } sync;                          /* what it has said with REPLCONF */

@@ -57,23 +57,9 @@ struct flight {
     int32_t lanes[EFFECT_MESSAGE]; /* the shard or slot of all requests with that effect; negative: several */
 };
 
-/* An outage of one Redis fails the rest of a pipeline. So a signal is refused if an outage of a shard has
- * failed its data, and so are the unsent writes behind it. This concerns only what the client had sent before
- * it could know. */
-struct failed_writes {
-    size_t input_bytes;   /* that are concerned, and not yet dispatched */
-    uint64_t last_serial; /* of the held requests that are concerned */
-    uint64_t effects;
-    bool has_refused;
-};
-
-#define FAILED_WRITES_ERROR                                                                                  \
-    "TRYAGAIN an earlier write of this pipeline has failed. This command was not executed"
-
 struct client_order {
     struct flight flight; /* of the requests since the client's queue was last empty */
     bool is_repeated;     /* one of them has called order_run_alone */
-    struct failed_writes failed;
     /* ordering/admission/abandoned.c */
     struct buf written;        /* slots, as uint16_t */
     uint64_t last_reservation; /* the newest that its input waits for; 0: not chosen yet */

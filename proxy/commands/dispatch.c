@@ -59,7 +59,6 @@
 #include "proxy/ordering/held.h"
 #include "proxy/ordering/overdue.h"
 #include "proxy/ordering/probe.h"
-#include "proxy/ordering/recovery.h"
 #include "proxy/ordering/redirect.h"
 #include "proxy/ordering/scripts.h"
 #include "proxy/regional/regional.h"
@@ -111,7 +110,6 @@ static struct request *request_for(const struct way *way, uint32_t place) {
         if (scripts_applies(way->spec)) r->ops = &scripts_ops;
     }
     client_queue(way->client, r, way->text.len);
-    if (unlikely(way->client->flags & CLIENT_WORKER)) recovery_protect(r);
     return r;
 }
 
@@ -202,12 +200,6 @@ static bool same_group(const struct way *way, uint32_t place, uint32_t other) {
     return place == other || router_group(r, place) == router_group(r, other);
 }
 
-static struct request *deferred_for(const struct way *way) {
-    struct request *whole = deferred_create(way->client, way->spec);
-    if (way->client->flags & CLIENT_WORKER) recovery_protect(whole);
-    return whole;
-}
-
 /* `run` is across_run or waiters_block. */
 static void route_across(const struct way *way, void (*run)(struct request *whole, struct slice text)) {
     struct buf room = {0};
@@ -215,7 +207,7 @@ static void route_across(const struct way *way, void (*run)(struct request *whol
         refuse_apart(way->client);
         return;
     }
-    struct request *whole = deferred_for(way);
+    struct request *whole = deferred_create(way->client, way->spec);
     whole->flags |= REQUEST_RUNS_ALONE;
     run(whole, multibulk(way, &room));
     buf_deinit(&room);
@@ -233,7 +225,8 @@ static bool fits_batch(const struct way *way) {
 
 static void route_to_batch(const struct way *way) {
     struct buf room = {0};
-    batch_run(deferred_for(way), multibulk(way, &room), way->places.first == PLACE_CROSS);
+    batch_run(deferred_create(way->client, way->spec), multibulk(way, &room),
+              way->places.first == PLACE_CROSS);
     buf_deinit(&room);
 }
 
@@ -464,7 +457,7 @@ static void route_blocking(const struct way *way) {
         return;
     }
     struct request *r = forward(way, b, (uint32_t)(place < 0 ? 0 : place));
-    if (requeue_applies(way->spec)) r->piece = NULL; /* all of the reply, or it could not be given back */
+    if (blocked_pops(way->spec)) r->piece = NULL; /* all of the reply, or it could not be given back */
 }
 
 static void route_transaction(const struct way *way) {
@@ -768,8 +761,7 @@ static inline bool continues_plainly(const struct way *way) {
     const struct command_spec *spec = way->spec;
     uintptr_t unusual = (uintptr_t)c->held | (uintptr_t)c->transaction | (uintptr_t)c->tracker |
                         (uintptr_t)c->fresh | (c->order.flight.effects & ~FOOTPRINT_PLAIN_PASSES) |
-                        c->clients->probes->count | c->order.failed.input_bytes |
-                        (c->flags & CLIENT_RESTRICTED);
+                        c->clients->probes->count | (c->flags & (CLIENT_RESTRICTED | CLIENT_MID_REPLY));
     return !unusual && spec->route == ROUTE_ONE_SLOT && way->places.first >= 0 && !way->places.spans &&
            footprint_is_plain(c, spec) && !fresh_reads_apply(c) &&
            (c->first == NULL || order_via(c) == VIA_SHARED);
@@ -788,6 +780,9 @@ static enum client_wait reason_to_wait(struct way *way) {
         must_slow((describe(way), c->first == NULL || (keeps_order(way) && !way->is_held)));
         return WAIT_NONE;
     }
+    /* A client is closed if the rest of a reply is lost, and would then repeat this command. */
+    if (unlikely(c->flags & CLIENT_MID_REPLY) && order_has_effect(way->spec) && !is_queued(way))
+        return WAIT_ORDER;
     describe(way);
     if (c->first && !keeps_order(way)) return WAIT_ORDER;
     return likely(c->servers->router.copies <= 1) ? WAIT_NONE
@@ -816,12 +811,6 @@ static const char *check_own_pins(const struct way *way) {
     return error;
 }
 
-static bool follows_failed_write(const struct way *way) {
-    struct failed_writes *failed = &way->client->order.failed;
-    failed->input_bytes -= way->text.len < failed->input_bytes ? way->text.len : failed->input_bytes;
-    return failed_writes_refuse(failed, &way->footprint);
-}
-
 /* The error for a command that may not run now; NULL: it may. */
 static const char *refusal(const struct way *way, char *room, size_t size) {
     const struct client *c = way->client;
@@ -838,7 +827,6 @@ static const char *refusal(const struct way *way, char *room, size_t size) {
         if (error) return error;
     }
     if (unlikely(c->overdue != NULL) && overtakes_overdue(way)) return OVERDUE_ERROR;
-    if (unlikely(c->order.failed.input_bytes != 0) && follows_failed_write(way)) return FAILED_WRITES_ERROR;
     if (unlikely(c->flags & CLIENT_WANTS_DEBUGGER) && scripts_debug_error(way->spec)) {
         if (transaction_queues(c)) transaction_spoil(way->client);
         return scripts_debug_error(way->spec);
@@ -961,7 +949,6 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
     if (unlikely(--commands_of(c)->until_sample == 0))
         heat_sample(commands_of(c), c->db, way.spec, way.argv, way.argc);
     if (unlikely(c->clients->hot_cache_is_on)) hot_cache_observe(c, way.spec, way.argv, way.argc);
-    if (way.spec->acl & (ACL_LIST | ACL_SORTEDSET)) recovery_note_command(c, way.spec);
     if (unlikely(!way.is_plain))
         note_footprint(&way);
     else if (way.spec->flags & COMMAND_WRITE)

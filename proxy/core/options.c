@@ -157,6 +157,9 @@ static const struct conf_option table[] = {
     CONF_OPT_INT("timeout", FIELD, timeout_s, 0, 86400 * 365, "0"),
     CONF_OPT_INT("databases", FIELD, databases, 1, 1 << 20, "16", IMMUTABLE),
     CONF_OPT_INT("request-timeout", FIELD, set_timeout_ms, 0, 86400000, "0"),
+    CONF_OPT_STRING(
+        "wait-for-keys", FIELD, wait_for_keys,
+        "*celery* *unacked *unacked_index *unacked_mutex *_kombu.binding.* rq:* bull:* arq:* socket.io*"),
     MONITORING_OPTIONS(FIELD, monitoring, IMMUTABLE),
     CONF_OPT_BOOL("metrics-key-names", FIELD, metrics_key_names, "no", IMMUTABLE),
     CONF_OPT_STRING("site", FIELD, site, NULL, .validate = conf_is_site),
@@ -324,6 +327,7 @@ struct proxy_settings *proxy_settings_take(const struct proxy_options *o) {
     s->o.server_user = copy_text(o->server_user);
     s->o.server_password = copy_text(o->server_password);
     s->o.pool_hash_tag = copy_text(o->pool_hash_tag);
+    s->o.wait_for_keys = copy_text(o->wait_for_keys);
     s->o.regional_keys = copy_text(o->regional_keys);
     s->o.site = copy_text(o->site);
     s->o.sentinels = copy_text(o->sentinels);
@@ -348,6 +352,7 @@ void proxy_settings_return(struct proxy_settings **settings) {
     mem_free(s->o.server_user);
     mem_free(s->o.server_password);
     mem_free(s->o.pool_hash_tag);
+    mem_free(s->o.wait_for_keys);
     mem_free(s->o.regional_keys);
     mem_free(s->o.site);
     mem_free(s->o.sentinels);

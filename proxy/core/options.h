@@ -44,6 +44,7 @@ struct proxy_options {
     bool hot_key_cache;
     uint64_t hot_key_cache_size; /* of all threads together */
     int hot_key_max_age_ms, hot_key_min_reads;
+    char *wait_for_keys; /* patterns, separated by spaces; NULL: none */
     char *regional_keys; /* patterns, separated by spaces; NULL: none */
     int regional_interval_ms, regional_max_age_ms;
     int regional_offline_after_ms; /* 0: never */

@@ -35,8 +35,11 @@ void request_free(struct thread *t, struct request *r) {
     must(r->magic == MAGIC);
     must(!(r->flags & (REQUEST_QUEUED | REQUEST_SENT | REQUEST_PARTS)));
     r->magic = 0;
-    if (unlikely(r->position_wait != NULL)) mem_free(r->position_wait);
-    if (unlikely(r->postponement != NULL)) mem_free(r->postponement);
+    if (unlikely((uintptr_t)r->position_wait | (uintptr_t)r->postponement | (uintptr_t)r->name)) {
+        mem_free(r->position_wait);
+        mem_free(r->postponement);
+        mem_free(r->name);
+    }
     if (r->reply.cap && (r->reply.cap > REPLY_KEPT_BYTES || t->spare_replies >= REPLIES_KEPT))
         buf_deinit(&r->reply);
     if (unlikely(t->spare_count == SPARES_MAX)) {
@@ -66,6 +69,14 @@ void request_answer(struct thread *t, struct request *r) {
     r->flags |= REQUEST_ANSWERED;
     if (unlikely(r->flags & (REQUEST_PROBES | REQUEST_LEARNS_OWNER))) r->ops->probe_done(t, r);
     if (likely(r->done != NULL)) r->done(r);
+}
+
+void request_copy_name(struct request *to, const struct request *from) {
+    if (from->name == NULL) return;
+    if (to->name == NULL) to->name = mem_alloc(sizeof(*to->name));
+    *to->name = *from->name;
+    to->losses = from->losses;
+    to->flags |= REQUEST_NAMED;
 }
 
 void request_ignore(struct request *r) {}

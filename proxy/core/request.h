@@ -42,7 +42,20 @@ enum request_flags {
     REQUEST_RUNS_ALONE = 1 << 12,      /* it is first in its client's queue, and later commands wait for it */
     REQUEST_NEEDS_SHARE = 1 << 13,     /* a script, or it spans slots: see servers/backend_handshake.c */
     REQUEST_RUNS_SCRIPT = 1 << 14,     /* subject to require-script-checks; comes with REQUEST_NEEDS_SHARE */
-    REQUEST_PROTECTED = 1 << 15,       /* a worker's, which outlasts a failover (ordering/recovery.h) */
+    REQUEST_NAMED = 1 << 15,           /* it has a `name` */
+};
+
+/* A request that is lost so often may be what ends its connections, or its servers. */
+#define REQUEST_LOSSES_MAX 4
+
+/* What a request keeps once its reply was lost (ordering/recovery.h). */
+struct request_name {
+    uint64_t sender, number; /* of its first attempt */
+    int64_t first_sent_us;   /* by io_elapsed_us */
+    /* Of the latest attempt that was sent: */
+    uint64_t connection;   /* the sender that must be fenced, or 0 */
+    uint64_t absent_epoch; /* in which its shard has said that it has not run */
+    char shard[TOPOLOGY_TEXT_MAX + 1];
 };
 
 struct request;
@@ -77,8 +90,8 @@ struct request {
     struct request
         *whole;      /* of a part: the request in the client's queue, valid until the part is answered */
     uint64_t serial; /* grows with each request of the thread; never 0 */
-    /* Of a protected write: its client's id, and the number under which it was last sent. 0: none. */
-    uint64_t sender, name;
+    uint64_t number; /* among the requests of its backend, from 1 */
+    struct request_name *name; /* owned; NULL unless a reply to it was lost */
     const struct command_spec *spec;
     uint64_t text_at; /* position of its bytes in its backend's outlet */
     size_t text_len;
@@ -94,6 +107,7 @@ struct request {
     struct postponement *postponement;   /* owned; its server has postponed the reply (servers/backend.c) */
     uint32_t part;                       /* for the owner: usually the index of a part */
     uint32_t place; /* slot or ring position of its keys (router.h), or REQUEST_NO_PLACE */
+    uint8_t losses; /* how often it was sent in vain */
 };
 
 /* Creates a request whose reply goes to `done`. request_release frees it. */
@@ -118,14 +132,10 @@ static inline const struct request *request_whole(const struct request *r) {
     return r->whole ? r->whole : r;
 }
 
-/* A part that is sent for a protected write gets a name too. That of MULTI lasts until its EXEC. */
-static inline void request_protect_like(struct request *part, const struct request *whole) {
-    part->sender = whole->sender;
-    if (part->sender) part->flags |= REQUEST_PROTECTED;
-}
-static inline void request_share_name(struct request *exec, const struct request *multi) {
-    exec->sender = multi->sender;
-    exec->name = multi->name;
+/* Does nothing if `from` has no name. */
+void request_copy_name(struct request *to, const struct request *from);
+static inline int64_t request_name_age_ms(const struct thread *t, const struct request_name *name) {
+    return (io_elapsed_us(t->io) - name->first_sent_us) / 1000 + 1;
 }
 
 /* Drops the backend's hold on an answered request. */

@@ -45,8 +45,8 @@ struct crew {
     unsigned reservation_count;
     int64_t slow_until_us;
 
-    char sender_id[25]; /* begins the names of its requests; a secret, because a name yields the reply */
-    char run_id[41];    /* shown by INFO, like the next two fields */
+    char sender_id[25];                /* names its connections; a secret, because a name yields replies */
+    char run_id[41];                   /* shown by INFO, like the next two fields */
     const char *program, *config_file; /* borrowed; NULL: unknown */
 };
 
@@ -115,7 +115,7 @@ struct thread {
     struct request *spare_requests;      /* request.c */
     unsigned spare_count, spare_replies; /* all of them, and those with a reply buffer */
     uint64_t requests_made;
-    uint64_t last_name;  /* the number in the latest name of a request */
+    uint64_t senders;    /* how many connections it has named */
     struct link retries; /* retry.c */
     struct io_timer retry_timer;
     struct thread_stats stats;

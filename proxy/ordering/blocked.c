@@ -5,6 +5,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "proxy/clients/client.h"
 #include <math.h>
 #include <stdio.h>
 
@@ -87,11 +88,53 @@ void blocked_resume_text(struct backend *b, const struct request *r, struct buf 
     buf_deinit(&sent);
 }
 
+/* Only its server knows what TS.READ replies at a timeout. */
+int64_t blocked_timeout_at_us(const struct thread *t, const struct command_spec *spec, struct slice text) {
+    int count;
+    struct slice *words = spec->id == CMD_TS_READ ? NULL : blocked_split_words(text, &count);
+    int64_t ms = words ? blocked_take_timeout(spec, words, count) : 0;
+    mem_free(words);
+    return ms > 0 ? io_now_us(t->io) + ms * 1000 : INT64_MAX;
+}
+
+void blocked_limit_text(const struct thread *t, const struct command_spec *spec, struct buf *text,
+                        int64_t timeout_at_us) {
+    char room[BLOCKED_TIMEOUT_CHARS];
+    struct buf limited = {0};
+    int count = 0;
+    if (timeout_at_us == INT64_MAX) return;
+    struct slice *words = blocked_split_words(buf_slice(text), &count);
+    int64_t left_ms = (timeout_at_us - io_now_us(t->io)) / 1000;
+    blocked_set_timeout(spec, words, count, left_ms > 0 ? left_ms : 1, room);
+    backend_append_words(&limited, words, count);
+    mem_free(words);
+    buf_deinit(text);
+    *text = limited;
+}
+
+void blocked_time_out(struct thread *t, struct request *r) {
+    buf_append_str(&r->reply, r->client->out.writer.proto == 3 ? "_\r\n" : "*-1\r\n");
+    request_answer(t, r);
+}
+
+bool blocked_pops(const struct command_spec *spec) {
+    switch (spec->id) {
+    case CMD_BLPOP:
+    case CMD_BRPOP:
+    case CMD_BLMPOP:
+    case CMD_BZPOPMIN:
+    case CMD_BZPOPMAX:
+    case CMD_BZMPOP: return true;
+    default: return false;
+    }
+}
+
+/* A server with receipts pushes the position as soon as the command waits. */
 bool blocked_has_lost_position(struct backend *b, const struct request *r) {
     struct buf sent = {0};
     int count = 0;
     bool is_relative = false;
-    if (!(r->spec->flags & COMMAND_READONLY)) return false;
+    if (!(r->spec->flags & COMMAND_READONLY) || b->understands[VERB_SENDER]) return false;
     backend_read_back(b, r, &sent);
     struct slice *words = blocked_split_words(buf_slice(&sent), &count);
     for (int i = 1; words && i < count; i++)

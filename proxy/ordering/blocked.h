@@ -10,6 +10,16 @@
  * In an XREAD, `$` is replaced by the id that it meant when the command began to wait. */
 void blocked_resume_text(struct backend *b, const struct request *r, struct buf *out);
 
+/* When a command that begins to wait now times out; INT64_MAX: never. */
+int64_t blocked_timeout_at_us(const struct thread *t, const struct command_spec *spec, struct slice text);
+/* Replaces its timeout with what is left until then. */
+void blocked_limit_text(const struct thread *t, const struct command_spec *spec, struct buf *text,
+                        int64_t timeout_at_us);
+/* Answers a client's request as a server does at its timeout. */
+void blocked_time_out(struct thread *t, struct request *r);
+/* Whether the command only pops, so that its element can be put back. Its reply must be buffered whole. */
+bool blocked_pops(const struct command_spec *spec);
+
 /* Whether `r` reads from the end of a stream or series, whose position was lost with the server of `b`. */
 bool blocked_has_lost_position(struct backend *b, const struct request *r);
 

@@ -176,9 +176,6 @@ void held_add_select(struct client *c) {
 static const char *refusal(struct client *c, const struct held_request *h) {
     struct overdue_route route = {h->footprint.slot, true, client_credentials(c)};
     if (c->flags & CLIENT_CLOSED) return "ERR the client has disconnected";
-    if (h->whole->serial <= c->order.failed.last_serial &&
-        failed_writes_refuse(&c->order.failed, &h->footprint))
-        return FAILED_WRITES_ERROR;
     return c->overdue && overdue_would_be_overtaken(c, route) ? OVERDUE_ERROR : NULL;
 }
 

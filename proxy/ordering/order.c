@@ -51,8 +51,3 @@ inline bool order_allows(const struct flight *flight, enum via via, const struct
     return likely(!(flight->effects & next->overlaps)) || connections[via].is_serial ||
            !flight_passed(flight, map, next->overlaps, next->slot);
 }
-
-bool failed_writes_refuse(struct failed_writes *failed, const struct footprint *next) {
-    failed->has_refused |= (next->overlaps & failed->effects) != 0;
-    return failed->has_refused && (next->effects | next->overlaps) & EFFECTS_WRITES;
-}

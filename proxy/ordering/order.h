@@ -32,7 +32,4 @@ uint64_t flight_passed(const struct flight *flight, const struct topology *map, 
 bool order_allows(const struct flight *flight, enum via via, const struct topology *map,
                   const struct footprint *next);
 
-/* Whether a request that is concerned gets FAILED_WRITES_ERROR. */
-bool failed_writes_refuse(struct failed_writes *failed, const struct footprint *next);
-
 #endif

@@ -1,12 +1,29 @@
-/* See outage.h. */
+/* See outage.h. upstream.slow_us is the latest time at which a failover or restart was under way. */
 #include "proxy/ordering/outage.h"
-#include "proxy/clients/celery.h"
+#include "common/base/split.h"
+#include "common/kernels/glob.h"
+#include "proxy/clients/walk.h"
 #include "proxy/core/retry.h"
-#include "proxy/ordering/recovery.h"
+#include "proxy/ordering/detour.h"
+#include <sys/param.h>
 
-bool outage_affects(struct servers *s, uint32_t place) {
-    const struct upstream *u = servers_owner(s, place);
+bool outage_affects(const struct upstream *u) {
     return u && (u->failures || upstream_is_down(u));
+}
+
+void outage_note(struct client *c) {
+    if (c && c->outage_since_us == 0) c->outage_since_us = io_now_us(c->thread->io);
+}
+
+void outage_note_if_down(struct client *c, const struct upstream *u) {
+    if (outage_affects(u) && (u->role_awaited_us == 0 || u->identity.is_loading)) outage_note(c);
+}
+
+bool outage_drops(const struct request *whole) {
+    struct client *c = whole->client;
+    if (c == NULL || c->outage_since_us == 0 || !client_has_left(c)) return false;
+    client_close(c, true);
+    return true;
 }
 
 bool outage_has_extended(const struct request *r) {
@@ -14,16 +31,67 @@ bool outage_has_extended(const struct request *r) {
     return whole->client && whole->client->extended_serial == whole->serial;
 }
 
-bool outage_extends_wait(const struct request *r, struct slice text, int64_t since_us, bool is_down) {
-    struct client *c = request_whole(r)->client;
-    if (c == NULL || c->thread->conf->set_timeout_ms || c->thread->conf->sentinels == NULL) return false;
-    if (c->waiter) return false; /* its pop has its own timeout, and is repeated anyway */
-    if (outage_has_extended(r)) return is_down && !client_has_left(c);
-    if (!retry_is_over(c->thread, since_us)) return false;
-    celery_recognize_keys(c, text);
-    if (!c->awaits_jobs || c->first != request_whole(r) || client_has_left(c) ||
-        !recovery_keeps_order(c->first))
-        return false;
-    c->extended_serial = c->first->serial;
-    return true;
+/* --- wait-for-keys --- */
+
+bool outage_is_awaited(const struct thread *t, struct slice name) {
+    for (struct slice rest = slice_of(t->conf->wait_for_keys ? t->conf->wait_for_keys : ""); rest.len;) {
+        struct slice pattern = slice_take_until(&rest, ' ');
+        if (pattern.len && glob_match(pattern.ptr, pattern.len, name.ptr, name.len, false)) return true;
+    }
+    return false;
+}
+
+struct search {
+    const struct thread *thread;
+    bool has_found;
+};
+
+static void visit_key(void *search, const struct command_spec *spec, struct slice key) {
+    struct search *s = search;
+    s->has_found = s->has_found || outage_is_awaited(s->thread, key);
+}
+
+/* The empty name lets `*` match a command without keys. */
+static void visit_command(void *search, const struct command_words *command, size_t len) {
+    bool has_channel = command->spec->route_kind == ROUTE_KIND_CHANNEL && command->argc > 1;
+    visit_key(search, command->spec, has_channel ? command->argv[1] : SLICE(""));
+    walk_keys(command, visit_key, search);
+}
+
+bool outage_awaits_any(const struct client *c, struct slice text) {
+    struct search s = {.thread = c->thread};
+    if (c->thread->conf->set_timeout_ms || c->thread->conf->sentinels == NULL) return false;
+    walk_commands(c, text, visit_command, &s);
+    return s.has_found;
+}
+
+/* --- the rule --- */
+
+/* A client's input waits behind its requests, so its wait counts from the first of them. */
+static int64_t start_of_wait_us(const struct client *c, const struct upstream *u, int64_t since_us) {
+    if (c && c->outage_since_us && u && u->down_since_us)
+        since_us = MIN(since_us, MAX(c->outage_since_us, u->down_since_us));
+    return upstream_wait_start_us(u, since_us);
+}
+
+/* A waiter's pop has its own timeout, and is repeated anyway. */
+enum outage_verdict outage_judge(struct thread *t, struct request *whole, struct slice text,
+                                 const struct upstream *u, int64_t *since_us) {
+    struct client *c = whole->client;
+    bool is_down = outage_affects(u);
+    outage_note_if_down(c, u);
+    if (t->closing || outage_drops(whole)) return OUTAGE_FAILS;
+    if (outage_has_extended(whole) && is_down) {
+        *since_us = io_now_us(t->io);
+        return OUTAGE_EXTENDS;
+    }
+    if (!retry_is_over(t, is_down ? start_of_wait_us(c, u, *since_us) : upstream_wait_start_us(u, *since_us)))
+        return outage_has_extended(whole) ? OUTAGE_EXTENDS : OUTAGE_WAITS;
+    if (c == NULL || c->waiter || outage_has_extended(whole) || !outage_awaits_any(c, text))
+        return OUTAGE_FAILS;
+    *since_us = io_now_us(t->io);
+    if (!(whole->flags & REQUEST_RUNS_ALONE)) detour_begin(whole);
+    if (c->first != whole) return OUTAGE_DEFERS;
+    c->extended_serial = whole->serial;
+    return OUTAGE_EXTENDS;
 }

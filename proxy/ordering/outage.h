@@ -1,18 +1,41 @@
-/* Keeps a long outage of one shard from costing a worker the job that it took from another. With the default
- * request-timeout, the wait of a worker's unsent request is extended for as long as its client stays.
+/* The one rule for a request whose shard is unavailable:
  *
- * Such a request must be alone in its client's queue, so it has no order to keep. It must not stay a probe
- * (probe.h), or the requests of other clients would wait as long. */
+ *      It waits while the shard's failover or restart is under way, and then for request-timeout.
+ *      By default a blocking command waits until its own timeout, and one for wait-for-keys without a limit.
+ *      It is dropped if its client leaves.
+ *
+ * The requests of a pipeline wait together, not one after another. A request that waits beyond
+ * request-timeout is *extended*: it must not stay a probe (probe.h), or other clients would wait as long. So
+ * it retries alone, as the first of its client's queue, and a detour (detour.h) keeps the others behind it.
+ */
 #ifndef TORC_PROXY_OUTAGE_H
 #define TORC_PROXY_OUTAGE_H
 
 #include "proxy/clients/client.h"
 
-/* Whether the primary of `place` is down, or has not taken its role yet. */
-bool outage_affects(struct servers *s, uint32_t place);
-/* Whether the wait of `r`, which began at `since_us`, starts anew. `text` has its commands. After the first
- * extension, that happens only while its shard `is_down`. */
-bool outage_extends_wait(const struct request *r, struct slice text, int64_t since_us, bool is_down);
+enum outage_verdict {
+    OUTAGE_WAITS,
+    OUTAGE_EXTENDS, /* it waits, but is no probe any more */
+    OUTAGE_DEFERS,  /* it waits in its client's detour, which has begun, for its turn */
+    OUTAGE_FAILS,
+};
+
+/* Judges `whole` before each further attempt. `text` has its commands, and `u` is the primary that it needs,
+ * or NULL. Its wait has begun at *since_us, which an extension moves. */
+enum outage_verdict outage_judge(struct thread *t, struct request *whole, struct slice text,
+                                 const struct upstream *u, int64_t *since_us);
 bool outage_has_extended(const struct request *r);
+
+/* Whether this primary is down, or has not taken its role yet. `u` may be NULL. */
+bool outage_affects(const struct upstream *u);
+/* Call when a request of `c`, which may be NULL, waits because of a failure. */
+void outage_note(struct client *c);
+void outage_note_if_down(struct client *c, const struct upstream *u); /* not in a planned failover */
+/* Whether the request's client has left during an outage. It then gets no further command run. */
+bool outage_drops(const struct request *whole);
+
+/* Whether a key or channel matches wait-for-keys; whether one of the commands in `text` has such a one. */
+bool outage_is_awaited(const struct thread *t, struct slice name);
+bool outage_awaits_any(const struct client *c, struct slice text);
 
 #endif

@@ -2,6 +2,7 @@
 #include "proxy/ordering/overdue.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "proxy/ordering/outage.h"
 #include "proxy/ordering/scripts.h"
 #include "proxy/servers/backend.h"
 
@@ -29,10 +30,20 @@ static bool may_write(const struct command_spec *spec) {
     return spec->flags & COMMAND_WRITE || spec->id == CMD_EXEC || scripts_runs(spec);
 }
 
-void overdue_note(struct backend *b, const struct request *r) {
+static bool waits_on(struct backend *b, const struct request *r, const struct client *c) {
+    struct buf text = {0};
+    if (!b->understands[VERB_SENDER] || r->ops == NULL) return false;
+    backend_read_back(b, r, &text);
+    bool waits = outage_awaits_any(c, buf_slice(&text));
+    buf_deinit(&text);
+    return waits;
+}
+
+bool overdue_note(struct backend *b, const struct request *r) {
     const struct request *whole = request_whole(r);
     struct client *c = whole->client;
-    if (c == NULL || whole->spec == NULL || !may_write(whole->spec)) return;
+    if (c && waits_on(b, r, c)) return false;
+    if (c == NULL || r->postponement || whole->spec == NULL || !may_write(whole->spec)) return true;
     struct overdue *o = c->overdue;
     if (o == NULL) {
         o = c->overdue = mem_zalloc(sizeof(*o));
@@ -45,6 +56,7 @@ void overdue_note(struct backend *b, const struct request *r) {
     if (i == o->count) o->writes = mem_realloc(o->writes, ++o->count * sizeof(*o->writes));
     o->writes[i] = (struct overdue_write){(uintptr_t)b, r->sent_us};
     o->noted_us = io_now_us(c->thread->io);
+    return true;
 }
 
 /* Returns NULL if the write is answered, its connection has closed, or its server is no longer a primary. */

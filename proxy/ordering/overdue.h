@@ -12,7 +12,7 @@
     "TRYAGAIN an earlier write of this client has timed out and may still run. Nothing was executed"
 
 /* For traffic.times_out. */
-void overdue_note(struct backend *b, const struct request *r);
+bool overdue_note(struct backend *b, const struct request *r);
 
 /* Where a command would go. */
 struct overdue_route {

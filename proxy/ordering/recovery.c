@@ -1,173 +1,214 @@
 /* An inquiry goes to the shard that got the request, wherever its keys are by now. It is repeated with
- * backoff (retry.c) until a primary answers, for at most request-timeout. The answer waits for replicas, so
- * it takes a side connection and not the one that all clients share. */
+ * backoff (retry.c) until a primary answers, for as long as outage.h allows. The answer waits for replicas,
+ * so inquiries have a connection of their own. */
 #include "proxy/ordering/recovery.h"
-#include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "common/base/num.h"
 #include "proxy/core/retry.h"
-#include "proxy/servers/tracking/tracking_conns.h"
+#include "proxy/ordering/blocked.h"
+#include "proxy/ordering/detour.h"
+#include "proxy/ordering/outage.h"
+#include "proxy/servers/script_errors.h"
+#include <inttypes.h>
+#include <stdio.h>
 
-#define DRIFT_DIVISOR 32 /* as for leases, a server's clock may run about 3 % faster than the proxy's */
+#define UNANSWERED_POP_US 600000000 /* for so long, its element can be put back */
+#define COLLECTED_BYTES   16384     /* a longer reply is worth passing on without a copy */
 
 struct inquiry {
     struct retry retry;
+    struct link doubt; /* in backend.doubts, after UNCONFIRMED */
     struct thread *thread;
-    struct request *request; /* in no backend's queue, but it keeps REQUEST_SENT so that it is not freed */
-    void (*done)(struct thread *t, struct request *r, bool may_resend, void *arg);
-    void *arg;
+    struct recovery of;
     struct buf error; /* the reply if the outcome stays unknown */
-    int64_t begun_us;
+    int64_t since_us;
+    uint64_t epoch; /* of the shard that is being asked */
     unsigned tries;
-    bool keeps_order, was_lost;
-    char shard[TOPOLOGY_TEXT_MAX + 1];
+    bool was_lost;
 };
 
-/* --- which requests are protected --- */
-
-void recovery_note_command(struct client *c, const struct command_spec *spec) {
-    c->awaits_jobs |= spec->route == ROUTE_PRIVATE;
-    switch (spec->id) {
-    case CMD_LPOP:
-    case CMD_RPOP:
-    case CMD_LMPOP:
-    case CMD_LMOVE:
-    case CMD_LMOVEM:
-    case CMD_RPOPLPUSH:
-    case CMD_ZPOPMIN:
-    case CMD_ZPOPMAX:
-    case CMD_ZMPOP: c->flags |= CLIENT_WORKER; break;
-    default:
-        if (spec->route == ROUTE_PRIVATE) c->flags |= CLIENT_WORKER; /* their blocking forms */
+bool recovery_may_be_passed(const struct request *r) {
+    const struct client *c = request_whole(r)->client;
+    if (c == NULL || !(c->order.flight.effects & (EFFECTS_WRITES | EFFECT(PROGRAM)))) return false;
+    for (const struct request *later = request_whole(r)->next; later; later = later->next) {
+        if (later->spec == NULL || later->spec->flags & COMMAND_READONLY) continue;
+        if (later->place == r->place || later->place == REQUEST_NO_PLACE || later->spans || r->spans ||
+            (later->flags | r->flags) & REQUEST_RUNS_SCRIPT)
+            return true;
     }
+    return false;
 }
 
-/* An XREAD that blocks could not be resent, because only its server knew what `$` meant. */
-static bool suits(const struct command_spec *spec) {
-    if (spec->id == CMD_EXEC) return true;
-    if (spec->acl & ACL_SCRIPTING || spec->route_kind == ROUTE_KIND_BLOCK_OPTION) return false;
-    return spec->flags & (COMMAND_WRITE | COMMAND_READONLY);
+/* Half a reply cannot be taken back, so its client would be closed, along with its other requests. */
+bool recovery_collects(const struct backend *b, const struct request *r) {
+    if (!b->understands[VERB_SENDER] || r->client == NULL || r->flags & REQUEST_PASSING) return false;
+    bool has_effects = r->client->order.flight.effects & (EFFECTS_WRITES | EFFECT(PROGRAM) | EFFECT(MESSAGE));
+    return b->reply_bytes < (has_effects ? RECEIPT_BYTES_MAX : COLLECTED_BYTES);
 }
 
-/* Without `acks` a crash may lose any write, so receipts are worth their cost only to keep workers running.
- */
-static bool needs_receipts(const struct client *c) {
-    return c->servers->map->has_acks || (c->awaits_jobs && c->servers->map->has_replicas);
-}
-
-void recovery_protect(struct request *whole) {
-    const struct client *c = whole->client;
-    if (!needs_receipts(c) || c->first != whole || !suits(whole->spec)) return;
-    whole->flags |= REQUEST_PROTECTED;
-    whole->piece = NULL; /* half a reply could not be taken back */
-    if (!(whole->spec->flags & COMMAND_READONLY)) whole->sender = c->id;
-}
-
-bool recovery_keeps_order(struct request *whole) {
-    if (whole->client == NULL) return false;
-    if (whole->next == NULL && whole->client->first == whole) whole->flags |= REQUEST_RUNS_ALONE;
-    return whole->flags & REQUEST_RUNS_ALONE;
-}
-
-/* --- inquiries --- */
+/* --- the answer --- */
 
 static void finish(struct inquiry *q, bool may_resend) {
-    q->done(q->thread, q->request, may_resend, q->arg);
+    list_remove(&q->doubt);
+    q->of.done(q->thread, q->of.request, may_resend, q->of.arg);
     buf_deinit(&q->error);
     mem_free_sized(q, sizeof(*q));
 }
 
 static void give_up(struct inquiry *q) {
-    buf_append_slice(&q->request->reply, buf_slice(&q->error));
-    if (q->was_lost) q->request->flags |= REQUEST_FAILED;
+    buf_append_slice(&q->of.request->reply, buf_slice(&q->error));
+    if (q->was_lost) q->of.request->flags |= REQUEST_FAILED;
     finish(q, false);
 }
 
-/* The server says for how long it has kept every receipt. A name's number is the time at which it was given.
- */
-static bool has_never_run(const struct inquiry *q, struct slice reply) {
-    size_t start = 1 + strlen(verb_specs[VERB_RECEIPT].answer);
-    int64_t complete_us, age_us = io_elapsed_us(q->thread->io) - (int64_t)q->request->name;
-    if (!verb_is_answered(VERB_RECEIPT, reply)) return false;
-    return num_parse_int64(reply.ptr + start, reply.len - start - 2, &complete_us) &&
-           complete_us > age_us + age_us / DRIFT_DIVISOR;
+/* A receipt has all that the server wrote for the request, which may include pushes. */
+static void take_reply(struct inquiry *q, struct slice receipt) {
+    struct request *r = q->of.request;
+    const char *at = receipt.ptr, *end = at + receipt.len, *start;
+    do {
+        start = at;
+        if (at == end || !resp_value_skip(&at, end)) {
+            give_up(q);
+            return;
+        }
+    } while (*start == '>');
+    q->thread->stats.replies_recovered++;
+    buf_append(&r->reply, start, (size_t)(at - start));
+    if (*start == '-') r->may_have_run = script_errors_take_mark(&r->reply, true);
+    finish(q, false);
 }
 
 static void ask(struct thread *t, struct retry *retry);
 
 static void on_answer(struct request *answer) {
     struct inquiry *q = answer->owner;
-    struct thread *t = q->thread;
+    struct request *r = q->of.request;
     struct slice reply = buf_slice(&answer->reply);
-    struct resp_token token = resp_first_token(reply);
-    if (token.type == '$' && token.text.len) {
-        t->stats.replies_recovered++;
-        buf_append_slice(&q->request->reply, token.text);
-        finish(q, false);
-    } else if (q->keeps_order && has_never_run(q, reply)) {
-        t->stats.writes_resent++;
+    bool was_passed = slice_eq(reply, SLICE("+" VERB_ABSENT_PASSED "\r\n")) && recovery_may_be_passed(r);
+    if (reply.ptr[0] == '$') {
+        take_reply(q, resp_first_token(reply).text);
+    } else if (verb_is_answered(VERB_OUTCOME, reply) && !was_passed && r->losses < REQUEST_LOSSES_MAX) {
+        q->thread->stats.writes_resent++;
+        r->name->absent_epoch = q->epoch;
         finish(q, true);
-    } else if (reply.ptr[0] == '-' && !resp_is_error(reply, ERROR_NOPERM) && !t->closing) {
-        retry_after(t, &q->retry, q->tries++, ask);
+    } else if (reply.ptr[0] == '-' && !resp_is_error(reply, ERROR_NOPERM) && !q->thread->closing) {
+        retry_after(q->thread, &q->retry, q->tries++, ask);
     } else {
         give_up(q);
     }
 }
 
+/* --- asking --- */
+
+/* A pop ends at its own timeout, and its inquiry goes on. Any other blocking command may have moved an
+ * element that could not be put back, so its client waits. */
+static bool blocking_waits(struct inquiry *q) {
+    struct request *r = q->of.request;
+    int64_t now_us = io_now_us(q->thread->io);
+    if (r->client && outage_drops(r)) client_close(r->client, false);
+    if (r->client == NULL) return blocked_pops(r->spec) && now_us - q->since_us < UNANSWERED_POP_US;
+    q->since_us = now_us;
+    if (now_us < q->of.timeout_at_us || !blocked_pops(r->spec) || r->client->tracker || r->client->first != r)
+        return true;
+    blocked_time_out(q->thread, r);
+    buf_clear(&r->reply);
+    return true;
+}
+
+/* The request of a client that has left is still asked about, so that it cannot run after the client's retry.
+ */
+static bool may_wait(struct inquiry *q, const struct upstream *u) {
+    struct thread *t = q->thread;
+    if (q->of.timeout_at_us && t->conf->set_timeout_ms == 0) return !t->closing && blocking_waits(q);
+    if (outage_drops(q->of.whole)) return !retry_is_over(t, upstream_wait_start_us(u, q->since_us));
+    return outage_judge(t, q->of.whole, q->of.text, u, &q->since_us) != OUTAGE_FAILS;
+}
+
 static void ask(struct thread *t, struct retry *retry) {
     struct inquiry *q = LIST_OWNER(retry, struct inquiry, retry);
     struct servers *s = t->members[CREW_SERVERS];
-    uint16_t shard = topology_shard_named(s->map, slice_of(q->shard));
-    if (shard == TOPOLOGY_NONE || retry_is_over(t, q->begun_us)) {
+    const struct request_name *name = q->of.request->name;
+    uint16_t shard = topology_shard_named(s->map, slice_of(name->shard));
+    if (shard == TOPOLOGY_NONE || !may_wait(q, servers_upstream(s, shard))) {
         give_up(q);
         return;
     }
-    struct backend *b = backend_for_client(servers_upstream(s, shard), 0, 2, conns_side(0, 0), NULL);
-    if (b)
-        backend_send_name(b, request_new(t, NULL, on_answer, q), VERB_RECEIPT, q->request);
-    else
+    struct upstream *u = servers_upstream(s, shard);
+    struct backend *b = backend_find_or_open(u, 0, 2, CONNS_INQUIRIES, NULL);
+    if (b == NULL) {
         retry_after(t, retry, q->tries++, ask);
+        return;
+    }
+    char text[96];
+    snprintf(text, sizeof(text), "%" PRIu64 " %" PRIu64 " %" PRId64 " %" PRIu64, name->sender, name->number,
+             request_name_age_ms(t, name), name->connection);
+    q->epoch = s->map->shards[shard].epoch;
+    u->own_requests++;
+    backend_send_words(b, request_new(t, NULL, on_answer, q), VERB_ARGV(VERB_OUTCOME, slice_of(text)),
+                       VERB_ARGC);
+}
+
+/* --- beginning --- */
+
+static bool was_sent(const struct backend *b, const struct request *r) {
+    return r->text_at < b->out.given;
 }
 
 bool recovery_is_possible(const struct backend *b, const struct request *r) {
-    return r->name && b->keeps_receipts && r->text_at < b->out.given && !b->upstream->thread->closing;
+    if (b->upstream->thread->closing || r->flags & REQUEST_PASSING) return false;
+    return was_sent(b, r) ? b->understands[VERB_SENDER] : r->name != NULL;
 }
 
-void recovery_begin(struct backend *b, struct request *r, struct request *whole,
-                    void (*done)(struct thread *t, struct request *r, bool may_resend, void *arg),
-                    void *arg) {
+/* After UNCONFIRMED the request has ended, so its connection needs no fence. */
+static void give_name(const struct backend *b, struct request *r) {
+    const struct thread *t = b->upstream->thread;
+    if (r->name == NULL) {
+        r->name = mem_alloc(sizeof(*r->name));
+        *r->name =
+            (struct request_name){.sender = b->sender,
+                                  .number = r->number,
+                                  .first_sent_us = io_elapsed_us(t->io) - (io_now_us(t->io) - r->sent_us)};
+        r->flags |= REQUEST_NAMED;
+    }
+    r->name->connection = b->state == BACKEND_CLOSING ? b->sender : 0;
+    memcpy(r->name->shard, b->upstream->shard, sizeof(r->name->shard));
+    r->losses++;
+}
+
+void recovery_begin(struct backend *b, const struct recovery *recovery) {
     const struct upstream *u = b->upstream;
+    struct request *r = recovery->request;
     struct inquiry *q = mem_alloc(sizeof(*q));
-    *q = (struct inquiry){.thread = u->thread,
-                          .request = r,
-                          .done = done,
-                          .arg = arg,
-                          .begun_us = io_now_us(u->thread->io),
-                          .keeps_order = recovery_keeps_order(whole),
-                          .was_lost = b->state == BACKEND_CLOSING};
-    memcpy(q->shard, u->shard, sizeof(q->shard));
-    if (q->was_lost)
-        buf_printf(
-            &q->error,
-            "-ERR shard '%s' at %s did not reply, and no receipt tells the outcome; if it was a write it "
-            "may have happened\r\n",
-            u->shard, u->at);
-    else
+    *q = (struct inquiry){.thread = u->thread, .of = *recovery, .was_lost = b->state == BACKEND_CLOSING};
+    bool counts_from_send = !q->was_lost || u->thread->conf->set_timeout_ms;
+    q->since_us = counts_from_send && !recovery->timeout_at_us ? r->sent_us : io_now_us(u->thread->io);
+    list_init(&q->doubt);
+    if (was_sent(b, r)) give_name(b, r);
+    if (b->has_refused_repeat && !b->understands[VERB_SENDER]) r->losses = REQUEST_LOSSES_MAX;
+    if (q->was_lost) {
+        buf_printf(&q->error, "-" BACKEND_LOST_ERROR "\r\n", u->shard, u->at, b->why_closed);
+        outage_note(recovery->whole->client);
+    } else {
         buf_append_slice(&q->error, buf_slice(&r->reply));
+        list_append(&b->doubts, &q->doubt);
+    }
     buf_clear(&r->reply);
+    if (!(recovery->whole->flags & REQUEST_RUNS_ALONE)) detour_begin(recovery->whole);
     retry_after(q->thread, &q->retry, 0, ask);
 }
 
-static void answer_part(struct thread *t, struct request *r, bool may_resend, void *arg) {
-    if (may_resend)
+static void answer_part(struct thread *t, struct request *r, bool may_resend, void *named) {
+    if (may_resend) {
+        if (named) request_copy_name(named, r);
         request_fail(t, r, "CLUSTERDOWN the shard's primary has failed. Nothing was executed");
-    else
+    } else {
         request_answer(t, r);
+    }
     request_let_go(t, r);
 }
 
-bool recovery_take_part(struct backend *b, struct request *r, struct request *whole) {
+bool recovery_take_part(struct backend *b, struct request *r, struct request *whole, struct request *named,
+                        struct slice text) {
     if (!recovery_is_possible(b, r)) return false;
-    recovery_begin(b, r, whole, answer_part, NULL);
+    recovery_begin(b, &(struct recovery){r, whole, text, .done = answer_part, .arg = named});
     return true;
 }

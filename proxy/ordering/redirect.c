@@ -13,6 +13,7 @@
 #include "proxy/ordering/outage.h"
 #include "proxy/ordering/probe.h"
 #include "proxy/ordering/recovery.h"
+#include "proxy/servers/cursors.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 #include <stdio.h>
 
@@ -32,6 +33,7 @@ struct parked {
     uint8_t proto;
     bool is_private;
     bool waits;                     /* waits for a failover, not for the slot's new owner */
+    int64_t timeout_at_us;          /* of a blocking command: see blocked_timeout_at_us; 0: it is another */
     struct credentials *as;         /* held; the user that its connection logs in as */
     char at[TOPOLOGY_TEXT_MAX + 1]; /* its destination; "": the slot's owner */
     struct buf text;
@@ -116,7 +118,7 @@ static void fail_down(struct thread *t, struct request *r, uint16_t slot, const 
 static bool travels_apart(const struct request *r, uint64_t conns_id) {
     const struct client *c = r->client;
     if (c == NULL || c->first != r || r->next || c->overdue || !conns_are_side(conns_id)) return false;
-    return (r->flags & (REQUEST_RUNS_ALONE | REQUEST_PROBES | REQUEST_PROTECTED)) == REQUEST_RUNS_ALONE &&
+    return (r->flags & (REQUEST_RUNS_ALONE | REQUEST_PROBES | REQUEST_NAMED)) == REQUEST_RUNS_ALONE &&
            r->spec && !(r->spec->flags & COMMAND_FAST) &&
            r->spec->acl & (ACL_SET | ACL_SORTEDSET | ACL_BITMAP | ACL_HYPERLOGLOG) &&
            topology_is_deployment(c->servers->map);
@@ -151,8 +153,7 @@ static void parked_free(struct parked *p) {
 /* A client that closes its connection is not taken to block while its pop is parked, so it is still there. */
 static void close_if_departed(const struct parked *p) {
     struct client *c = p->request->client;
-    if (p->is_private && (p->waits || p->request->flags & REQUEST_PROTECTED) && c && client_has_left(c))
-        client_close(c, false);
+    if (p->is_private && p->waits && c && client_has_left(c)) client_close(c, false);
 }
 
 static void stop_probing(struct thread *t, struct request *r) {
@@ -160,12 +161,19 @@ static void stop_probing(struct thread *t, struct request *r) {
     r->flags &= (uint16_t) ~(REQUEST_PROBES | REQUEST_LEARNS_OWNER);
 }
 
-static bool extend_wait(struct thread *t, struct request *r, struct slice text) {
-    if (!outage_extends_wait(r, text, r->moved_us, outage_affects(t->members[CREW_SERVERS], r->place)))
-        return false;
-    r->moved_us = io_now_us(t->io);
-    stop_probing(t, r);
-    return true;
+/* Returns false if the request has gone to wait in a detour. */
+static bool judge_wait(struct thread *t, struct parked *p, const struct upstream *owner, bool *late) {
+    struct request *r = p->request, *whole = r->whole ? r->whole : r;
+    if (p->timeout_at_us && p->waits && t->conf->set_timeout_ms == 0) r->moved_us = io_now_us(t->io);
+    if (!p->waits || p->timeout_at_us || r->done == NULL) {
+        *late = retry_is_over(t, upstream_wait_start_us(owner, r->moved_us));
+        return true;
+    }
+    enum outage_verdict verdict = outage_judge(t, whole, buf_slice(&p->text), owner, &r->moved_us);
+    *late = verdict == OUTAGE_FAILS;
+    if (verdict == OUTAGE_EXTENDS || verdict == OUTAGE_DEFERS) stop_probing(t, r);
+    if (verdict == OUTAGE_DEFERS) detour_wait(whole, &p->retry, resend_aside);
+    return verdict != OUTAGE_DEFERS;
 }
 
 /* Resends a parked request, or fails it. A probe whose client has left is failed too, which resumes the
@@ -175,38 +183,44 @@ static void resend(struct thread *t, struct retry *retry) {
     struct servers *s = t->members[CREW_SERVERS];
     struct request *r = p->request;
     must(r->flags & REQUEST_SENT);
-    if (detour_applies(request_whole(r), p->conns_id)) {
+    if (!p->is_private && detour_applies(request_whole(r), p->conns_id)) {
         detour_wait(request_whole(r), retry, resend_aside);
         return;
     }
     close_if_departed(p);
-    struct upstream *to = NULL;
     uint32_t place = s->map->is_pool ? r->place : p->slot; /* a position on a ring is wider than a slot */
-    /* Some workers exit at any error, so a blocking command waits for as long as its client stays. */
-    if (p->is_private && p->waits && t->conf->set_timeout_ms == 0) r->moved_us = io_now_us(t->io);
-    if (p->waits && r->place != REQUEST_NO_PLACE) extend_wait(t, r, buf_slice(&p->text));
-    bool late = !t->closing && retry_is_over(t, upstream_wait_start_us(servers_owner(s, place), r->moved_us));
-    if (r->done && !t->closing && !late) to = p->at[0] ? servers_at(s, p->at) : servers_owner(s, place);
-    struct backend *b = to ? next_backend(r, to, p->is_private, p->db, p->proto, p->conns_id, p->as) : NULL;
-    if (b == NULL && to && !to->busy_conn && (p->waits || upstream_awaits_role(to))) {
+    struct upstream *owner = servers_owner(s, place), *to = NULL;
+    bool late;
+    if (!judge_wait(t, p, owner, &late)) return;
+    if (r->done && !late) to = p->at[0] ? servers_at(s, p->at) : owner;
+    bool times_out =
+        r->client && p->timeout_at_us && io_now_us(t->io) >= p->timeout_at_us && outage_affects(to);
+    struct backend *b =
+        to && !times_out ? next_backend(r, to, p->is_private, p->db, p->proto, p->conns_id, p->as) : NULL;
+    bool is_wanted = !p->is_private || r->client;
+    if (b == NULL && to && !times_out && is_wanted && !to->busy_conn &&
+        (p->waits || upstream_awaits_role(to))) {
         retry_after(t, retry, p->tries++, resend);
         return;
     }
     if (b) {
+        if (p->timeout_at_us) blocked_limit_text(t, r->spec, &p->text, p->timeout_at_us);
         backend_send(b, r, p->text.ptr, p->text.len);
     } else {
-        if (late && !p->waits)
+        if (times_out)
+            blocked_time_out(t, r);
+        else if (late && !p->waits && !t->closing)
             give_up(t, r, p->slot);
         else
-            fail_down(t, r, p->slot, late ? servers_owner(s, place) : to);
+            fail_down(t, r, p->slot, late && !t->closing ? owner : to);
         request_let_go(t, r);
     }
     parked_free(p);
 }
 
-/* The bytes to resend. A blocking command that was redirected goes on waiting where it stopped. */
-static void read_for_resend(struct backend *b, const struct request *r, bool redirected, struct buf *text) {
-    if (redirected && backend_blocks(b, r))
+/* The bytes to resend. A blocking command goes on waiting where it stopped. */
+static void read_for_resend(struct backend *b, const struct request *r, struct buf *text) {
+    if (backend_blocks(b, r))
         blocked_resume_text(b, r, text);
     else
         backend_read_back(b, r, text);
@@ -218,7 +232,9 @@ static struct retry *park(struct backend *b, struct request *r, uint16_t slot, c
     p->slot = slot;
     p->is_private = backend_is_private(b);
     if (at) memcpy(p->at, at, strlen(at));
-    read_for_resend(b, r, at != NULL, &p->text);
+    read_for_resend(b, r, &p->text);
+    if (backend_blocks(b, r))
+        p->timeout_at_us = blocked_timeout_at_us(b->upstream->thread, r->spec, buf_slice(&p->text));
     buf_clear(&r->reply);
     detour_begin_if_spanning(request_whole(r));
     return &p->retry;
@@ -283,7 +299,7 @@ static void go_across(struct backend *b, struct request *r) {
     struct client *c = request_whole(r)->client;
     struct buf text = {0};
     bool blocks = backend_blocks(b, r);
-    read_for_resend(b, r, true, &text);
+    read_for_resend(b, r, &text);
     if (r->flags & REQUEST_PROBES) probe_end(c->clients, r->place, r->serial, false);
     r->flags &= (uint16_t) ~(REQUEST_SENT | REQUEST_PROBES | REQUEST_LEARNS_OWNER);
     r->flags |= REQUEST_PARTS;
@@ -360,7 +376,7 @@ bool redirect_refused(struct backend *b, struct request *r) {
         return true;
     }
     struct buf text = {0};
-    read_for_resend(b, r, true, &text);
+    read_for_resend(b, r, &text);
     struct backend *next =
         next_backend(r, to, backend_is_private(b), b->db, b->proto, b->conns_id, b->credentials);
     if (next) {
@@ -381,7 +397,7 @@ bool redirect_may_wait(const struct servers *s, uint32_t place) {
     return shard != TOPOLOGY_NONE && s->map->shards[shard].group;
 }
 
-/* Retries without a probe. A blocking command starts again, and so does its timeout. */
+/* Retries without a probe. */
 static void retry_alone(struct thread *t, struct parked *p) {
     struct request *r = p->request;
     if (r->moved_us == 0) r->moved_us = io_now_us(t->io);
@@ -400,6 +416,7 @@ static void hold(struct thread *t, struct parked *p) {
     }
     if (r->moved_us == 0) r->moved_us = io_now_us(t->io);
     p->waits = true;
+    outage_note_if_down(request_whole(r)->client, servers_owner(c->servers, r->place));
     if (probe_is_older(c, r->place, r->serial)) {
         probe_wait(c, r->place, &p->retry, resend);
         return;
@@ -424,6 +441,7 @@ void redirect_hold_blocking(const struct client *c, struct request *r, struct sl
     r->flags |= REQUEST_RUNS_ALONE;
     struct parked *p = park_unsent(c, r, text);
     p->is_private = true;
+    p->timeout_at_us = blocked_timeout_at_us(c->thread, r->spec, text);
     retry_alone(c->thread, p);
 }
 
@@ -436,20 +454,10 @@ static bool block_at_next_primary(struct backend *b, struct request *r) {
     return true;
 }
 
-static bool has_time_left(struct backend *b, struct request *r) {
-    struct thread *t = b->upstream->thread;
-    if (r->moved_us == 0 || !retry_is_over(t, r->moved_us)) return true;
-    struct buf text = {0};
-    backend_read_back(b, r, &text);
-    bool is_extended = extend_wait(t, r, buf_slice(&text));
-    buf_deinit(&text);
-    return is_extended;
-}
-
 static bool waits_for_primary(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     if (t->closing || !redirect_may_wait(t->members[CREW_SERVERS], r->place)) return false;
-    if (!has_time_left(b, r)) return false;
+    if (b->state == BACKEND_CLOSING) outage_note(request_whole(r)->client);
     if (backend_is_private(b)) return block_at_next_primary(b, r);
     hold(t, LIST_OWNER(park(b, r, (uint16_t)r->place, NULL), struct parked, retry));
     return true;
@@ -498,15 +506,16 @@ void redirect_resume(struct thread *t, struct retry *detained) {
     resend(t, detained);
 }
 
-/* --- protected requests --- */
+/* --- lost replies --- */
 
 static void on_recovered(struct thread *t, struct request *r, bool may_resend, void *parked) {
     struct parked *p = parked;
+    close_if_departed(p);
     if (may_resend) {
-        (p->is_private ? retry_alone : hold)(t, p);
+        r->moved_us = io_now_us(t->io);
+        resend(t, &p->retry);
         return;
     }
-    close_if_departed(p);
     if (r->client == NULL && p->is_private)
         clients_of(t)->hooks->requeue(clients_of(t), p->db, r->spec, buf_slice(&p->text),
                                       buf_slice(&r->reply));
@@ -515,20 +524,24 @@ static void on_recovered(struct thread *t, struct request *r, bool may_resend, v
     parked_free(p);
 }
 
-/* Takes over a protected request whose reply was lost or is UNCONFIRMED. It stops being a probe, because a
- * recovered reply does not come from the address that it was trying. */
+/* Takes over a request whose reply was lost or is UNCONFIRMED. It stops being a probe, because a recovered
+ * reply does not come from the address that it was trying. */
 static bool recovers(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
-    if (!(r->flags & REQUEST_PROTECTED)) return false;
-    if (r->sender == 0) return recovery_keeps_order(r) && waits_for_primary(b, r);
-    if (!recovery_is_possible(b, r)) return false;
-    stop_probing(t, r);
-    if (backend_blocks(b, r) && io_now_us(t->io) - r->sent_us > BLOCKED_US) r->moved_us = 0;
+    if (!recovery_is_possible(b, r) || !redirect_may_wait(t->members[CREW_SERVERS], r->place)) return false;
+    if (backend_is_private(b) && (!backend_blocks(b, r) || (r->client && r->client->first != r)))
+        return false;
+    if (r->spec && cursors_apply(r->spec)) return false; /* its cursor would belong to another server */
+    if (backend_is_private(b)) r->flags |= REQUEST_RUNS_ALONE;
+    if (backend_blocks(b, r) && io_now_us(t->io) - r->sent_us > BLOCKED_US) r->losses = 0;
     struct buf reply = r->reply; /* which parking would clear */
     r->reply = (struct buf){0};
     struct parked *p = LIST_OWNER(park(b, r, (uint16_t)r->place, NULL), struct parked, retry);
     r->reply = reply;
-    recovery_begin(b, r, r, on_recovered, p);
+    p->waits = true;
+    recovery_begin(b, &(struct recovery){r, r->whole ? r->whole : r, buf_slice(&p->text), p->timeout_at_us,
+                                         on_recovered, p});
+    stop_probing(t, r);
     return true;
 }
 
@@ -546,28 +559,20 @@ static bool blocks_again(struct backend *b, struct request *r) {
     return waits_for_primary(b, r);
 }
 
-/* A read must not see a later write of its client. It is repeated only once, because its own reply may be
- * what ends the connection. */
-static bool may_read_again(const struct request *r) {
-    if (!r->spec || !(r->spec->flags & COMMAND_READONLY) || r->flags & REQUEST_PASSING || r->moved_us)
-        return false;
-    const struct client *c = request_whole(r)->client;
-    if (c == NULL || !(c->order.flight.effects & (EFFECTS_WRITES | EFFECT(PROGRAM)))) return true;
-    for (const struct request *later = request_whole(r)->next; later; later = later->next) {
-        if (later->spec == NULL || later->spec->flags & COMMAND_READONLY) continue;
-        if (later->place == r->place || later->place == REQUEST_NO_PLACE || later->spans || r->spans ||
-            (later->flags | r->flags) & REQUEST_RUNS_SCRIPT)
-            return false;
-    }
-    return true;
+/* A read must not see a later write of its client. Its own reply may be what ends the connection. */
+static bool may_read_again(const struct backend *b, struct request *r) {
+    if (backend_is_private(b) || !r->spec || !(r->spec->flags & COMMAND_READONLY)) return false;
+    return !(r->flags & REQUEST_PASSING) && !recovery_may_be_passed(r) && ++r->losses < REQUEST_LOSSES_MAX;
 }
 
-/* Reads are repeated. Any other request is repeated only if none of its bytes were
- * sent, or if it is protected. */
+/* A request that was not sent, and most reads, are simply repeated. */
 bool redirect_lost(struct backend *b, struct request *r) {
+    if (r->name) return recovers(b, r);
     if (blocks_again(b, r) || (!backend_blocks(b, r) && reads_ask_other(b, r))) return true;
-    bool may_repeat = r->text_at >= b->out.given || (!backend_is_private(b) && may_read_again(r));
-    return may_repeat ? waits_for_primary(b, r) : recovers(b, r);
+    if (r->text_at >= b->out.given) return waits_for_primary(b, r);
+    if (!may_read_again(b, r)) return recovers(b, r);
+    if (b->upstream->thread->conf->set_timeout_ms == 0) r->moved_us = 0;
+    return waits_for_primary(b, r);
 }
 
 static void writes(struct request *r, uint64_t bit) {

@@ -18,11 +18,11 @@ bool redirect_read(const struct backend *b, const struct buf *reply, uint16_t *s
 /* If `reply` is a server's CROSSSLOT, replaces it with one that says what to do, and returns true. */
 bool redirect_explain_crossslot(const struct servers *s, struct buf *reply);
 /* True if the place's shard is managed by Sentinel and so will get a new primary soon. Requests that could
- * not be sent to it wait for that primary, for at most request-timeout. */
+ * not be sent to it wait for that primary, as outage.h says. */
 bool redirect_may_wait(const struct servers *s, uint32_t place);
 /* Parks `r`, a request of `c` with a place, until its shard has a primary. `text`, its bytes, is copied. */
 void redirect_hold(const struct client *c, struct request *r, struct slice text);
-/* The same for a command that may block. It has no time limit unless request-timeout is set. */
+/* The same for a command that may block. */
 void redirect_hold_blocking(const struct client *c, struct request *r, struct slice text);
 
 /* Parks `r`, which `b` has not run, until its turn in its client's detour (detour.h). */

@@ -21,6 +21,9 @@
 #include <errno.h>
 
 #define MAGIC 0xbac4e4d1u
+/* After so many requests, or bytes of replies, the server is told that it may drop their receipts. */
+#define UNCONFIRMED_MAX       256
+#define UNCONFIRMED_BYTES_MAX 16384
 
 struct postponement {
     int64_t number;
@@ -44,7 +47,7 @@ void backend_flush(struct backend *b) {
         positions_ask(b, false);
         list_remove(&b->dirty);
     }
-    if (b->state != BACKEND_UP) return;
+    if (b->state != BACKEND_UP || unlikely(b->has_refused_repeat)) return;
     if (unlikely(io_shm_is_ready(&b->stream)) && is_at_rest(b)) io_shm_switch(&b->stream);
     outlet_flush(&b->out, &b->stream, true);
 }
@@ -76,9 +79,21 @@ static bool has_cursor(const struct request *r) {
     return r->spec && cursors_apply(r->spec);
 }
 
-static void append(struct backend *b, struct request *r, uint64_t text_at) {
-    if (r->ops && r->spec && r->spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE))
+static void note_write(struct backend *b, struct request *r) {
+    if (r->spec && r->spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE))
         r->ops->writes(r, b->upstream->bit);
+    if (unlikely(b->requests - b->confirmed_requests > UNCONFIRMED_MAX ||
+                 b->received_bytes > UNCONFIRMED_BYTES_MAX))
+        b->owes_confirmation = b->understands[VERB_SENDER];
+}
+
+static inline bool needs_preparing(const struct backend *b, const struct request *r) {
+    return unlikely((r->flags & (REQUEST_NEEDS_SHARE | REQUEST_NAMED)) | b->owes_confirmation);
+}
+
+static void append(struct backend *b, struct request *r, uint64_t text_at) {
+    r->number = ++b->requests;
+    if (!(r->spec && r->spec->flags & COMMAND_READONLY) && r->ops) note_write(b, r);
     if (unlikely(has_cursor(r))) r->piece = NULL;
     /* Replies are matched by position, so the queue must be in the order of the bytes. */
     must_slow(b->last != r && (b->last == NULL || b->last->text_at + b->last->text_len <= text_at));
@@ -105,14 +120,14 @@ static void append(struct backend *b, struct request *r, uint64_t text_at) {
 }
 
 void backend_send(struct backend *b, struct request *r, const char *text, size_t len) {
-    if (unlikely(r->flags & (REQUEST_NEEDS_SHARE | REQUEST_PROTECTED)) && !backend_prepare(b, r)) return;
+    if (needs_preparing(b, r) && !backend_prepare(b, r)) return;
     uint64_t at = outlet_position(&b->out);
     resp_raw(&b->out.writer, text, len);
     append(b, r, at);
 }
 
 void backend_send_words(struct backend *b, struct request *r, const struct slice *words, int count) {
-    if (unlikely(r->flags & (REQUEST_NEEDS_SHARE | REQUEST_PROTECTED)) && !backend_prepare(b, r)) return;
+    if (needs_preparing(b, r) && !backend_prepare(b, r)) return;
     uint64_t at = outlet_position(&b->out);
     backend_write_words(b, words, count);
     append(b, r, at);
@@ -240,7 +255,7 @@ static void complete(struct backend *b) {
         again =
             is_wanted(r) && !r->may_have_run && !backend_is_fresh_read(r) && r->ops && r->ops->refused(b, r);
     }
-    if (unlikely(is_error) && b->pushed == NULL) buf_clear(&b->message);
+    if (unlikely(b->message.len != 0) && b->pushed == NULL) buf_clear(&b->message);
     if (!again && unlikely(r->position_wait != NULL) && is_wanted(r) && !backend_is_private(b)) {
         positions_on_reply(b, r);
         again = true;
@@ -260,10 +275,11 @@ void backend_confirm(struct backend *b) {
 }
 
 /* Hands a piece of its reply to the first request. */
-static void deliver(struct backend *b, struct request *r, const char *bytes, size_t len) {
+static void deliver(struct backend *b, struct request *r, const char *bytes, size_t len, bool is_last) {
     if (r->flags & REQUEST_ANSWERED || r->done == NULL) return;
     if (unlikely(r->flags & REQUEST_MUTE) && b->scan.type != '-') return;
-    if (likely(r->piece != NULL) && b->scan.type != '-')
+    if (likely(r->piece != NULL) && b->scan.type != '-' &&
+        (likely(is_last) || !b->upstream->traffic->collects(b, r)))
         r->piece(r, bytes, len);
     else
         buf_append(&r->reply, bytes, len);
@@ -372,7 +388,7 @@ static size_t take_piece(struct backend *b, const char *bytes, size_t len) {
         return used;
     }
     b->reply_bytes += used;
-    deliver(b, b->first, bytes, used);
+    deliver(b, b->first, bytes, used, result == RESP_OK);
     if (result != RESP_OK) return used;
     if (unlikely(backend_is_private(b)) && backend_blocks(b, b->first)) {
         b->upstream->traffic->unblocks(b->first);
@@ -397,6 +413,8 @@ static void on_recv(struct io_stream *s, struct io_buf buf) {
     }
     b->wave = 0;
     b->received = true;
+    b->received_bytes += buf.len;
+    b->heard_us = io_now_us(s->io);
     if (unlikely(b->upstream->busy_conn == b)) b->upstream->busy_conn = NULL;
     b->upstream->replies_bytes += buf.len;
     b->upstream->requests_failed = 0;
@@ -432,6 +450,9 @@ void backend_end(struct backend *b, const char *why, const char *refusal) {
     if (b->broken) b->broken(b);
     if (unlikely(b->left != NULL)) b->left(b);
     b->state = BACKEND_CLOSING;
+    b->why_closed = why;
+    while (!list_empty(&b->doubts))
+        list_remove(b->doubts.next);
     list_remove(&b->dirty);
     if (u->usual == b) u->usual = NULL;
     if (u->busy_conn == b) u->busy_conn = NULL;
@@ -448,9 +469,7 @@ void backend_end(struct backend *b, const char *why, const char *refusal) {
         if (refusal)
             request_fail(u->thread, r, "%s", refusal);
         else if (was_sent)
-            request_fail(u->thread, r,
-                         "ERR shard '%s' at %s did not reply: %s; if it was a write it may have happened",
-                         u->shard, u->at, why);
+            request_fail(u->thread, r, BACKEND_LOST_ERROR, u->shard, u->at, why);
         else
             request_fail(u->thread, r, "CLUSTERDOWN shard '%s' at %s is down: %s", u->shard, u->at, why);
         request_let_go(u->thread, r);
@@ -576,6 +595,7 @@ struct backend *backend_open(struct upstream *u, enum backend_kind kind, int db,
     outlet_init(&b->out, &t->pool, true);
     list_init(&b->dirty);
     list_init(&b->spare);
+    list_init(&b->doubts);
     if (backend_is_private(b))
         list_append(&u->backends, &b->all);
     else

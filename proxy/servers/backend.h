@@ -23,6 +23,8 @@
  * server still has its requests, and would run them in any order with those of the next connection. */
 #define BACKEND_SILENT_TIMES 10
 
+#define BACKEND_LOST_ERROR "ERR shard '%s' at %s did not reply: %s; if it was a write it may have happened"
+
 enum backend_state { BACKEND_RESOLVING, BACKEND_CONNECTING, BACKEND_UP, BACKEND_CLOSING };
 
 enum backend_trait {
@@ -74,7 +76,6 @@ struct backend {
     uint64_t restarts;                /* upstream.restarts when it was opened */
     bool ignores_share;               /* the server did not understand the last tell_share */
     bool understands[VERB_COUNT];     /* the offers of the handshake that its server has accepted */
-    bool keeps_receipts;              /* its server has said so in the handshake */
     bool tracks;                      /* CLIENT TRACKING is on */
     unsigned greetings;               /* unanswered handshake commands; requests wait until it is 0 */
     struct client *holder;            /* the one client of a private connection, or NULL */
@@ -98,6 +99,15 @@ struct backend {
      * bytes that are being read. */
     const struct client *caller;
     bool is_caller_current;
+
+    /* Receipts (ordering/recovery.h). They apply if it understands VERB_SENDER. */
+    uint64_t sender, requests;                   /* its id; the number of its latest request */
+    uint64_t confirmed_requests, received_bytes; /* at the latest VERB_RECEIVED; since then */
+    bool owes_confirmation;
+    bool has_repeat, has_refused_repeat; /* a named request was queued; it must not be sent here */
+    struct link doubts;                  /* inquiries that need receipts of requests that it has answered */
+    int64_t heard_us;                    /* when its server last sent something */
+    const char *why_closed;              /* valid in request_ops.lost */
 
     /* waves.c */
     bool is_local;
@@ -153,8 +163,6 @@ struct backend *backend_for_pushes(struct upstream *u,
 /* Sends `r`. `text` is a complete request in multibulk form. */
 void backend_send(struct backend *b, struct request *r, const char *text, size_t len);
 void backend_send_words(struct backend *b, struct request *r, const struct slice *words, int count);
-/* Sends `r` as this verb, with the name of `named` as its argument. */
-void backend_send_name(struct backend *b, struct request *r, enum verb verb, const struct request *named);
 /* Resends `r` on `to`, copying its bytes from the outlet of `from`. */
 void backend_send_on(struct backend *to, struct backend *from, struct request *r);
 /* Resends on `b` requests that its server has skipped. They are linked by `behind`, in their former order. */

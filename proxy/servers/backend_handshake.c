@@ -38,6 +38,8 @@ static void on_offer_answered(struct request *r) {
         buf_append(&b->watch_token, r->reply.ptr + 1, r->reply.len - 3);
     if ((r->part == VERB_HALT || r->part == VERB_MEMORY) && b->state == BACKEND_UP)
         io_shm_confirm(&b->stream, slice_eq(buf_slice(&r->reply), SLICE("+" VERB_SHARES_MEMORY "\r\n")));
+    if (r->part == VERB_SENDER && !(r->flags & REQUEST_FAILED))
+        b->has_refused_repeat |= b->has_repeat && !b->understands[VERB_SENDER];
     if (r->part == VERB_MEMORY) backend_give_back(b);
 }
 
@@ -149,34 +151,68 @@ static bool prepare_share(struct backend *b, struct request *r) {
     return false;
 }
 
-/* --- names --- */
+/* --- receipts --- */
 
-void backend_send_name(struct backend *b, struct request *r, enum verb verb, const struct request *named) {
-    char name[80];
-    snprintf(name, sizeof(name), "%s.%" PRIx64 " %" PRIu64, b->upstream->thread->crew->sender_id,
-             named->sender, named->name);
+static __attribute__((format(printf, 4, 5))) void send_verb(struct backend *b, struct request *r,
+                                                            enum verb verb, const char *format, ...) {
+    char text[80];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    r->part = verb;
     b->upstream->own_requests++;
-    backend_send_words(b, r, VERB_ARGV(verb, slice_of(name)), VERB_ARGC);
+    backend_send_words(b, r, VERB_ARGV(verb, slice_of(text)), VERB_ARGC);
 }
 
-/* Each attempt gets a new number, which is also the time at which it was given. The name counts as a part of
- * `r`, so that a halt never puts it before another request (ordering/halts.c). */
-static void give_name(struct backend *b, struct request *r) {
-    const struct upstream *u = b->upstream;
-    struct thread *t = u->thread;
-    r->name = 0;
-    if (u->identity.answered && !u->identity.keeps_receipts) return;
-    uint64_t now_us = (uint64_t)io_elapsed_us(t->io);
-    r->name = t->last_name = now_us > t->last_name ? now_us : t->last_name + 1;
-    struct request *name = request_new(t, NULL, request_ignore, NULL);
-    name->whole = r->whole ? r->whole : r;
-    name->place = r->place;
-    backend_send_name(b, name, VERB_NAME, r);
+static void offer_sender(struct backend *b) {
+    struct thread *t = b->upstream->thread;
+    char seed[80];
+    snprintf(seed, sizeof(seed), "%s %u %" PRIu64, t->crew->sender_id, t->index, ++t->senders);
+    b->sender = upstream_hash(slice_of(seed)) >> 2 | 1;
+    send_verb(b, request_new(t, NULL, on_offer_answered, b), VERB_SENDER, "%" PRIu64 " %" PRIu64, b->sender,
+              b->requests + 1);
+}
+
+/* It comes before a request, not behind the last one, which may block. */
+static void confirm_replies(struct backend *b) {
+    uint64_t first = b->first ? b->first->number : b->requests + 1;
+    if (b->first_postponed && b->first_postponed->number < first) first = b->first_postponed->number;
+    b->owes_confirmation = false;
+    b->confirmed_requests = b->requests;
+    b->received_bytes = 0;
+    if (list_empty(&b->doubts))
+        send_verb(b, request_new(b->upstream->thread, NULL, request_ignore, NULL), VERB_RECEIVED, "%" PRIu64,
+                  first - 1);
+}
+
+/* Another shard has no receipt of the earlier attempt, so it may get the request only while the primary that
+ * lacked that attempt still leads. */
+static bool may_repeat_at(const struct backend *b, const struct request_name *name) {
+    const struct topology *map = *b->upstream->traffic->map;
+    uint16_t shard = topology_shard_named(map, slice_of(name->shard));
+    if (b->sender == 0 || (b->greetings == 0 && !b->understands[VERB_SENDER])) return false;
+    return shard == TOPOLOGY_NONE || map->shards[shard].epoch == name->absent_epoch ||
+           strcmp(name->shard, b->upstream->shard) == 0;
+}
+
+/* The verb counts as a part of `r`, so that a halt never puts it before another request (ordering/halts.c).
+ */
+static void tell_name(struct backend *b, struct request *r) {
+    struct thread *t = b->upstream->thread;
+    struct request *verb = request_new(t, NULL, request_ignore, NULL);
+    verb->whole = r->whole ? r->whole : r;
+    verb->place = r->place;
+    b->has_repeat = true;
+    b->has_refused_repeat |= !may_repeat_at(b, r->name);
+    send_verb(b, verb, VERB_REPEAT, "%" PRIu64 " %" PRIu64 " %" PRId64, r->name->sender, r->name->number,
+              request_name_age_ms(t, r->name));
 }
 
 bool backend_prepare(struct backend *b, struct request *r) {
+    if (b->owes_confirmation) confirm_replies(b);
     if (r->flags & REQUEST_NEEDS_SHARE && !prepare_share(b, r)) return false;
-    if (r->sender) give_name(b, r);
+    if (r->name) tell_name(b, r);
     return true;
 }
 
@@ -228,7 +264,6 @@ static bool passes_identity_check(struct backend *b, struct slice reply) {
     const char *why = NULL;
     enum identity_result result = identity_check(*u->traffic->map, u, reply, &why);
     if (result == IDENTITY_PASSED) {
-        b->keeps_receipts = u->identity.keeps_receipts;
         upstream_note_up(u);
         return true;
     }
@@ -356,6 +391,8 @@ void backend_greet(struct backend *b) {
     else if (password)
         greet(b, GREETING_AUTH, (struct slice[]){SLICE("AUTH"), slice_of(password)}, 2);
     b->identifies = identity_is_checked(*b->upstream->traffic->map, b->upstream);
+    if (b->identifies && b->kind & BACKEND_SERVES_CLIENTS)
+        offer_sender(b); /* answered before any request is sent */
     if (b->identifies) greet(b, GREETING_IDENTITY, (struct slice[]){SLICE("GUARD"), SLICE("STATUS")}, 2);
     if (has_copies(b->upstream)) {
         b->restarts = b->upstream->restarts;

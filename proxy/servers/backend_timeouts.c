@@ -9,6 +9,7 @@
 #include "proxy/core/resources.h"
 #include "proxy/servers/backend_int.h"
 #include <stdio.h>
+#include <sys/param.h>
 
 #define LOOKUP_US  1000000  /* after this long, a slow DNS lookup falls back to the last address */
 #define DEMOTED_US 300000   /* how long a replaced primary may take to reply */
@@ -85,6 +86,9 @@ static void on_pong(struct request *r) {
     u->busy_conn = NULL;
     u->refuses_pings =
         r->flags & REQUEST_FAILED || request_has_error(r, ERROR_MASTERDOWN) || (is_busy && !may_be_slow(u));
+    int64_t now_us = io_now_us(u->thread->io);
+    bool is_prompt = r->reply.ptr[0] == '+' && now_us - r->sent_us < STALLED_US;
+    u->answers_since_us = !is_prompt ? 0 : u->answers_since_us ? u->answers_since_us : now_us;
     if (u->refuses_pings) return;
     u->silent_us = 0;
     if (is_busy) note_busy(u, r);
@@ -126,6 +130,17 @@ static bool is_working(struct backend *b, int64_t now_us, int64_t timeout_us) {
     return measure_silence_us(b->upstream, b->first, now_us, timeout_us) <= timeout_us;
 }
 
+/* Nothing holds up a shared connection for long while its server answers on another. With receipts it is
+ * safe to replace it. */
+static bool is_broken(const struct backend *b, int64_t timeout_us) {
+    const struct upstream *u = b->upstream;
+    if (b->kind != BACKEND_SHARED || !b->understands[VERB_SENDER] || !u->answers_since_us || u->silent_us)
+        return false;
+    int64_t since_us = MAX(u->answers_since_us, MAX(b->heard_us, b->first->sent_us));
+    return may_be_slow(u) && u->pinged_us - since_us > timeout_us / 2 &&
+           b->out.sent >= b->first->text_at + b->first->text_len;
+}
+
 /* --- timeouts --- */
 
 static void expire_from(struct backend *b, struct request *oldest, int64_t now_us, int64_t timeout_us) {
@@ -138,7 +153,7 @@ static void expire_from(struct backend *b, struct request *oldest, int64_t now_u
         next = r->behind;
         /* Already failed, or its reply is arriving. */
         if (r->flags & (REQUEST_ANSWERED | REQUEST_PASSING)) continue;
-        if (given_up && (r->flags & REQUEST_PROTECTED || r->name || is_read(r))) {
+        if (given_up && (b->understands[VERB_SENDER] || is_read(r))) {
             /* It must leave the queue to go on. */
             backend_close(b, "it was replaced");
             return;
@@ -148,11 +163,14 @@ static void expire_from(struct backend *b, struct request *oldest, int64_t now_u
                          u->shard, u->at);
             continue;
         }
+        if (!u->traffic->times_out(b, r)) {
+            backend_close(b, "it did not reply in time");
+            return;
+        }
         t->stats.timeouts++;
         u->timeouts++;
         u->requests_failed += first; /* requests that time out together count as one failure */
         first = false;
-        if (r->postponement == NULL) u->traffic->times_out(b, r);
         request_fail(
             t, r, "ERR shard '%s' at %s did not reply within %lld ms; if it was a write it may have happened",
             u->shard, u->at, (long long)(timeout_us / 1000));
@@ -174,6 +192,7 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
     struct upstream *u = b->upstream;
     struct thread *t = u->thread;
     if (backend_awaits_file(b)) io_stream_close(&b->stream);
+    if (b->has_refused_repeat) backend_close(b, "it cannot tell whether a request has run");
     if (!is_awaited(b, b->first_postponed, now_us, timeout_us))
         expire_from(b, b->first_postponed, now_us, timeout_us);
     if (b->first == NULL) {
@@ -211,6 +230,10 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
         backend_close(b, "it was replaced");
         return;
     }
+    if (is_broken(b, timeout_us)) {
+        backend_close(b, "its connection is silent");
+        return;
+    }
     if (is_awaited(b, b->first, now_us, timeout_us)) return;
     if (backend_is_private(b)) { /* its requests belong together and fail together */
         if (is_working(b, now_us, timeout_us)) return;
@@ -238,6 +261,7 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
 void backends_expire(struct upstream *u, int64_t now_us) {
     for (unsigned i = 0; i < u->replica_count; i++)
         backends_expire(u->replicas[i], now_us);
+    upstream_tend(u, now_us);
     if (u->lookup.busy && u->addr.len && now_us - u->lookup.since_us > LOOKUP_US) backends_connect_waiting(u);
     LIST_FOR(at, next, &u->backends)
     expire(LIST_OWNER(at, struct backend, all), now_us, (int64_t)u->thread->conf->request_timeout_ms * 1000);

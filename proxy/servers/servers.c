@@ -189,6 +189,8 @@ static struct upstream *assemble_shard(struct servers *s, struct spares *spares,
         log_notice(s->thread->log, "%s is primary of shard '%s' now", u->at, of->name);
         u->primary = NULL;
         u->demoted_us = 0;
+        u->down_since_us = 0;
+        if (s->thread->conf->set_timeout_ms == 0) u->slow_us = io_now_us(s->thread->io);
         backends_promote(u);
         forget_checks(u);
     }

@@ -10,6 +10,7 @@
 #define MAGIC          0x0b57ea11u
 #define RETRY_FIRST_US 50000
 #define RETRY_MAX_US   1000000
+#define FAILOVER_US    10000000
 
 uint64_t upstream_hash(struct slice name) {
     return XXH3_64bits(name.ptr, name.len);
@@ -84,6 +85,25 @@ bool upstream_awaits_role(const struct upstream *u) {
     return u && u->role_awaited_us &&
            io_now_us(u->thread->io) - u->role_awaited_us <=
                (int64_t)u->thread->conf->request_timeout_ms * 1000;
+}
+
+/* A failover may be impossible, so a living replica counts only for a while. */
+bool upstream_is_being_mended(const struct upstream *u) {
+    if (u->down_since_us == 0) return false;
+    if (u->role_awaited_us && u->identity.is_loading) return true;
+    bool has_replica = false;
+    for (unsigned i = 0; i < u->replica_count; i++)
+        has_replica |= u->replicas[i]->latency_us && u->replicas[i]->down_since_us == 0;
+    return has_replica && io_now_us(u->thread->io) - u->down_since_us < FAILOVER_US;
+}
+
+void upstream_tend(struct upstream *u, int64_t now_us) {
+    if (u->failures == 0 && !u->ejected)
+        u->down_since_us = 0;
+    else if (u->down_since_us == 0)
+        u->down_since_us = now_us;
+    const struct proxy_options *conf = u->thread->conf;
+    if (conf->sentinels && conf->set_timeout_ms == 0 && upstream_is_being_mended(u)) u->slow_us = now_us;
 }
 
 bool upstream_is_down(const struct upstream *u) {

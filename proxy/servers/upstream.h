@@ -29,7 +29,8 @@ struct request;
 #define CONNS_SIDE_SHIFT 56
 #define CONNS_SIDES      31
 /* The connection that no slow request holds up, for SCRIPT KILL and for PING. */
-#define CONNS_URGENT ((uint64_t)(CONNS_SIDES + 1) << CONNS_SIDE_SHIFT)
+#define CONNS_URGENT    ((uint64_t)(CONNS_SIDES + 1) << CONNS_SIDE_SHIFT)
+#define CONNS_INQUIRIES (2 * CONNS_URGENT) /* ordering/recovery.h */
 static inline uint64_t conns_without_side(uint64_t conns_id) {
     return conns_id & ((1ull << CONNS_SIDE_SHIFT) - 1);
 }
@@ -58,8 +59,11 @@ struct traffic {
     /* The server has halted `b`, and run none of the requests that were in its queue. They are linked by
      * `behind`, keep REQUEST_SENT, and their bytes can be read back during the call. */
     void (*halted)(struct backend *b, struct request *skipped);
-    /* `r` is about to fail, but stays in the queue of `b`, so the server may still run it. */
-    void (*times_out)(struct backend *b, const struct request *r);
+    /* `r` is about to fail, but stays in the queue of `b`, so the server may still run it. Returns false if
+     * `b` must close instead, so that `r` can wait on. */
+    bool (*times_out)(struct backend *b, const struct request *r);
+    /* Whether what has come of the reply to `r` is kept back, so that `r` can outlast `b`. */
+    bool (*collects)(const struct backend *b, const struct request *r);
     /* The reply to a blocking command has arrived, and `r` is still first in its backend's queue. The call
      * may close that backend. */
     void (*unblocks)(struct request *r);
@@ -128,7 +132,9 @@ struct upstream {
     int64_t pinged_us;         /* the latest PING on behalf of a slow request */
     int64_t silent_us;         /* the first of these since it last answered one; 0: none */
     bool refuses_pings;        /* the latest one has failed, or has shown that it serves nothing */
-    int64_t slow_us;           /* when it was last awaited although it is ejected */
+    int64_t slow_us;           /* when it was last awaited although it is down */
+    int64_t answers_since_us;  /* since when it has answered these PINGs promptly; 0: it has not */
+    int64_t down_since_us;     /* 0: it is not down */
     struct backend *busy_conn; /* the shared connection that its busy script holds up, or NULL */
     char busy_error[160];      /* valid with busy_conn */
     int64_t left_us;           /* when it became unmapped; 0: the map names it */
@@ -146,9 +152,9 @@ struct upstream {
     /* What the server said about itself in the last handshake (identity.c). */
     struct {
         bool answered, has_guard, in_cluster;
-        bool finds_scripts;  /* it asks the other shards for a script that it lacks */
-        bool keeps_receipts; /* of named requests */
-        bool stepped_down;   /* it is managed, and knows that it is not the primary */
+        bool finds_scripts; /* it asks the other shards for a script that it lacks */
+        bool is_loading;    /* its files */
+        bool stepped_down;  /* it is managed, and knows that it is not the primary */
         char member[RECORD_ID_LEN + 1], run[RECORD_ID_LEN + 1];
         bool was_member; /* it was a member when it last passed the check */
         bool warned;     /* the log has said that it denies the check */
@@ -209,6 +215,11 @@ bool upstream_is_down(const struct upstream *u);
 /* Whether it is about to take the role that the sentinels gave it. That is believed for request-timeout.
  * `u` may be NULL. */
 bool upstream_awaits_role(const struct upstream *u);
+
+/* Whether the restart of this primary, or a failover from it, is under way. */
+bool upstream_is_being_mended(const struct upstream *u);
+/* Called from the thread's timer. */
+void upstream_tend(struct upstream *u, int64_t now_us);
 
 /* From when the wait of an unsent request counts, which has begun at `since_us`. The time in which `u` is
  * only slow does not count. `u` may be NULL. */

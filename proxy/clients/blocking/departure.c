@@ -99,7 +99,7 @@ void departure_note_blocked(struct client *c) {
 
 void departure_check(struct client *c, struct slice reply) {
     bool has_popped =
-        requeue_applies(c->first->spec) && reply.len > 1 && reply.ptr[0] == '*' && reply.ptr[1] != '-';
+        blocked_pops(c->first->spec) && reply.len > 1 && reply.ptr[0] == '*' && reply.ptr[1] != '-';
     if ((client_has_input(c) ? client_has_blocked(c) : has_popped) && client_has_left(c))
         client_close(c, false);
 }

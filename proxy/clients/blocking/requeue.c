@@ -26,18 +26,6 @@ struct orphan {
     unsigned refs; /* pending requests and retries that point to the orphan */
 };
 
-bool requeue_applies(const struct command_spec *spec) {
-    switch (spec->id) {
-    case CMD_BLPOP:
-    case CMD_BRPOP:
-    case CMD_BLMPOP:
-    case CMD_BZPOPMIN:
-    case CMD_BZPOPMAX:
-    case CMD_BZMPOP: return true;
-    default: return false;
-    }
-}
-
 static void broken(struct backend *b) {
     const struct clients *c = b->upstream->thread->members[CREW_CLIENTS];
     LIST_EACH(struct orphan, o, &c->orphans, link) {
@@ -248,10 +236,17 @@ static bool is_in_flight(const struct backend *b, const struct request *r) {
     return at != NULL;
 }
 
+static bool is_final(struct backend *b, struct request *r) {
+    return false;
+}
+
+/* A reply that is recovered comes through requeue_reply. */
+static const struct request_ops orphan_ops = {.refused = is_final, .lost = redirect_lost};
+
 bool requeue_take_over(struct client *c) {
     struct request *r = c->first;
     struct backend *b = c->own;
-    if (b == NULL || r == NULL || r->spec == NULL || !requeue_applies(r->spec)) return false;
+    if (b == NULL || r == NULL || r->spec == NULL || !blocked_pops(r->spec)) return false;
     if (b->state != BACKEND_UP || !is_in_flight(b, r) || r->flags & REQUEST_ANSWERED || c->thread->closing)
         return false;
     struct orphan *o = mem_zalloc(sizeof(*o));
@@ -271,7 +266,7 @@ bool requeue_take_over(struct client *c) {
     c->first = r->next;
     r->flags &= (uint16_t) ~(REQUEST_QUEUED | REQUEST_MUTE | REQUEST_LEARNS_OWNER);
     r->client = NULL;
-    r->ops = NULL;
+    r->ops = &orphan_ops;
     r->done = on_pop_reply;
     r->owner = o;
     unblock(c->thread, &o->retry);
@@ -282,7 +277,7 @@ bool requeue_take_over(struct client *c) {
 
 void requeue_reply(struct clients *c, int db, const struct command_spec *spec, struct slice text,
                    struct slice reply) {
-    if (!requeue_applies(spec)) return;
+    if (!blocked_pops(spec)) return;
     struct push *p = push_new(c->thread, db, spec->id, pops_left(spec, text), reply);
     if (p) push_to_owner(c->thread, &p->retry);
 }

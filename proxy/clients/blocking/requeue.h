@@ -11,10 +11,9 @@
 #define TORC_PROXY_REQUEUE_H
 
 #include "proxy/clients/client.h"
+#include "proxy/ordering/blocked.h"
 
-/* True for the blocking pops. Their replies must be buffered whole instead of streamed. */
-bool requeue_applies(const struct command_spec *spec);
-/* Called when a client closes. Returns true if it was blocked in such a command; its connection then
+/* Called when a client closes. Returns true if it was blocked in a pop; its connection then
  * belongs to this module. */
 bool requeue_take_over(struct client *c);
 /* Puts back what `reply` has popped, if anything. `text` is the command. */

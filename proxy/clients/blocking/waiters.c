@@ -163,7 +163,7 @@ static void move_to_server(struct waiter *w) {
     r->flags = (uint16_t)((r->flags & ~REQUEST_PARTS) | REQUEST_NEEDS_SHARE);
     r->place = (uint32_t)places.first;
     r->spans = places.spans;
-    if (requeue_applies(r->spec)) r->piece = NULL;
+    if (blocked_pops(r->spec)) r->piece = NULL;
     release_client(c);
     backend_send_words(b, r, w->argv, w->argc);
     destroy(w);

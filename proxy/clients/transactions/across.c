@@ -12,8 +12,8 @@
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/transactions/exec_errors.h"
 #include "proxy/clients/transactions/tally.h"
-#include "proxy/clients/transactions/walk.h"
 #include "proxy/clients/transactions/watches.h"
+#include "proxy/clients/walk.h"
 #include "proxy/core/retry.h"
 #include "proxy/ordering/outage.h"
 #include "proxy/ordering/recovery.h"
@@ -39,6 +39,8 @@ struct across {
     int64_t extra_us; /* the latest backend.extra_us */
     unsigned tries, tracked_reads, owner_checks;
     bool was_sent, has_searched_script, is_script, searches_keys, may_write;
+    struct request *named; /* owned; keeps the name from one attempt to the next */
+    bool has_inquired;
     bool has_newer_command; /* one that is above the base feature level */
     bool has_home_slot;     /* a server has found an undeclared key that is confined, */
     uint16_t home_slot;     /* in this slot */
@@ -51,10 +53,10 @@ struct across {
         int lead;
         bool is_chosen; /* instead of the last shard */
     } majority;
-    uint64_t written;       /* upstream.bit of the shards that it may write to */
-    struct slot_list slots; /* of its keys; empty while colocation is off */
-    bool is_apart;          /* those slots are on several shards */
-    bool lacks_shard;       /* see needs_down_shard */
+    uint64_t written;            /* upstream.bit of the shards that it may write to */
+    struct slot_list slots;      /* of its keys; empty while colocation is off */
+    bool is_apart;               /* those slots are on several shards */
+    const struct upstream *down; /* see down_shard */
 };
 
 /* --- the keys of a request --- */
@@ -193,6 +195,7 @@ static struct upstream *choose_coordinator(struct across *a) {
 static void finish(struct across *a, struct buf *reply) {
     a->request.done(a->request.owner, reply);
     buf_deinit(&a->text);
+    request_free(a->clients->thread, a->named);
     buf_deinit(&a->lengths);
     buf_deinit(&a->error);
     mem_free_sized(a, sizeof(*a));
@@ -214,36 +217,44 @@ static void end_early(struct across *a) {
 
 static void attempt(struct across *a);
 
-static void check_shard(void *across, const struct command_spec *spec, struct slice key) {
-    struct across *a = across;
-    a->lacks_shard |= outage_affects(a->clients->servers, place_of(a, spec, key));
+static int64_t last_down_us(const struct upstream *u) {
+    return u == NULL ? -1 : outage_affects(u) ? INT64_MAX : u->slow_us;
 }
 
-/* Always false if request-timeout is set. */
+static void check_shard(void *across, const struct command_spec *spec, struct slice key) {
+    struct across *a = across;
+    const struct upstream *u = servers_owner(a->clients->servers, place_of(a, spec, key));
+    if (last_down_us(u) > last_down_us(a->down)) a->down = u;
+}
+
+/* The primary that it waits for: one that is down, or else the one that has come back last. May be NULL. */
+static const struct upstream *down_shard(struct across *a) {
+    a->down = NULL;
+    if (client_of(a)) each_key(a, check_shard);
+    return a->down;
+}
+
 static bool needs_down_shard(struct across *a) {
-    a->lacks_shard = false;
-    if (client_of(a) && a->clients->thread->conf->set_timeout_ms == 0) each_key(a, check_shard);
-    return a->lacks_shard;
+    return a->clients->thread->conf->set_timeout_ms == 0 && outage_affects(down_shard(a));
 }
 
 /* An extended wait makes no attempt while a shard is down, because each would lock the keys of the others. */
 static void on_retry_due(struct thread *t, struct retry *retry) {
     struct across *a = LIST_OWNER(retry, struct across, retry);
-    if (!t->closing && exec_errors_has(&a->error, ERROR_CLUSTERDOWN) &&
-        outage_extends_wait(a->request.whole, buf_slice(&a->text), a->begun_us, needs_down_shard(a))) {
-        a->begun_us = io_now_us(t->io);
-        if (a->lacks_shard) {
-            retry_after(t, retry, a->tries++, on_retry_due);
-            return;
-        }
-    }
-    if (retry_is_over(t, a->begun_us + a->extra_us) || client_of(a) == NULL ||
-        !across_is_possible(client_of(a))) {
+    struct client *c = client_of(a);
+    int64_t since_us = a->begun_us + a->extra_us;
+    enum outage_verdict verdict = OUTAGE_FAILS;
+    if (c && !t->closing && across_is_possible(c))
+        verdict = outage_judge(t, c->first, buf_slice(&a->text), down_shard(a), &since_us);
+    a->begun_us = since_us - a->extra_us;
+    if (verdict == OUTAGE_FAILS) {
         finish(a, &a->error);
-        return;
+    } else if (verdict == OUTAGE_EXTENDS && outage_affects(a->down)) {
+        retry_after(t, retry, a->tries++, on_retry_due);
+    } else {
+        t->stats.across_retries++;
+        attempt(a);
     }
-    t->stats.across_retries++;
-    attempt(a);
 }
 
 static void retry_later(struct across *a) {
@@ -294,8 +305,8 @@ static void await_colocation(struct thread *t, struct retry *retry) {
 static bool is_passing_error(const struct across *a, const struct request *r) {
     if (r->flags & REQUEST_FAILED && request_has_error(r, ERROR_MAY_HAVE_RUN))
         return !a->may_write && a->tries == 0;
-    if (exec_errors_has(&r->reply, ERROR_TRYAGAIN)) /* it would end a worker, also one that runs scripts */
-        return a->request.whole->flags & REQUEST_PROTECTED ||
+    if (exec_errors_has(&r->reply, ERROR_TRYAGAIN))
+        return outage_awaits_any(client_of(a), buf_slice(&a->text)) || client_of(a)->waiter ||
                (a->is_script && a->clients->thread->conf->set_timeout_ms == 0) ||
                io_now_us(a->clients->thread->io) - a->begun_us < TRYAGAIN_US;
     return exec_errors_has(&r->reply, ERROR_READONLY) || (exec_errors_has(&r->reply, ERROR_CLUSTERDOWN) &&
@@ -335,6 +346,8 @@ static void on_reply(struct request *r) {
     explain_unknown_command(a, &r->reply);
     struct backend *b = a->backend;
     a->backend = NULL;
+    if (a->has_inquired) a->begun_us = io_now_us(a->clients->thread->io);
+    a->has_inquired = false;
     if (b) b->pushed = NULL;
     if (b) b->caller = client_of(a);
     if (b) backend_give_back(b);
@@ -399,8 +412,11 @@ static void on_broken(struct backend *b) {
 }
 
 static bool part_lost(struct backend *b, struct request *r) {
-    const struct client *c = client_of(r->owner);
-    return c && recovery_take_part(b, r, c->first);
+    struct across *a = r->owner;
+    const struct client *c = client_of(a);
+    a->has_inquired = c && recovery_take_part(b, r, c->first, a->request.may_have_run ? NULL : a->named,
+                                              buf_slice(&a->text));
+    return a->has_inquired;
 }
 
 static bool part_refused(struct backend *b, struct request *r) {
@@ -412,7 +428,10 @@ static const struct request_ops reply_ops = {.refused = part_refused, .lost = pa
 static struct request *part_new(struct across *a, void (*done)(struct request *r)) {
     struct request *r = request_new(a->clients->thread, NULL, done, a);
     if (a->is_script) r->flags |= REQUEST_NEEDS_SHARE | REQUEST_RUNS_SCRIPT;
-    if (done == on_reply) r->ops = &reply_ops;
+    if (done == on_reply) {
+        r->ops = &reply_ops;
+        request_copy_name(r, a->named);
+    }
     return r;
 }
 
@@ -420,21 +439,12 @@ static void send_part(struct across *a, struct request *r, struct slice text) {
     backend_send(a->backend, r, text.ptr, text.len);
 }
 
-/* Joined requests get no name, because only the first of them is protected. */
-static struct request *send_first(struct across *a, struct slice text, void (*done)(struct request *r)) {
-    struct request *r = part_new(a, done);
-    if (a->request.may_have_run == NULL) request_protect_like(r, a->request.whole);
-    send_part(a, r, text);
-    return r;
-}
-
-static void send_commands_and_exec(struct across *a, const struct request *multi) {
+static void send_commands_and_exec(struct across *a) {
     const size_t *lengths = (const size_t *)(const void *)a->lengths.ptr;
     const char *text = a->text.ptr;
     for (size_t i = 0; i < a->lengths.len / sizeof(*lengths); text += lengths[i++])
         send_part(a, part_new(a, on_queued), (struct slice){text, lengths[i]});
     struct request *last = part_new(a, on_reply);
-    request_share_name(last, multi);
     send_part(a, last, a->request.exec.len ? a->request.exec : PLAIN_EXEC);
 }
 
@@ -445,7 +455,7 @@ static void on_first_multi(struct request *r) {
         return;
     }
     a->backend->allows_multi = true;
-    send_commands_and_exec(a, r);
+    send_commands_and_exec(a);
 }
 
 /* A server coordinates any EXEC that has a list of watches, even a blank one. So one of release 0.3.0 refuses
@@ -459,9 +469,8 @@ static void send_multi(struct across *a) {
     bool asks_first = a->request.may_have_run && !a->backend->allows_multi;
     if (a->searches_keys) demand_coordination(a);
     if (a->request.watches) watches_announce(a->request.watches, a->backend);
-    const struct request *multi =
-        send_first(a, SLICE("*1\r\n$5\r\nMULTI\r\n"), asks_first ? on_first_multi : request_ignore);
-    if (!asks_first) send_commands_and_exec(a, multi);
+    send_part(a, part_new(a, asks_first ? on_first_multi : request_ignore), SLICE("*1\r\n$5\r\nMULTI\r\n"));
+    if (!asks_first) send_commands_and_exec(a);
 }
 
 static void send_to_coordinator(struct across *a) {
@@ -497,7 +506,7 @@ static void send_to_coordinator(struct across *a) {
     if (a->request.is_multi)
         send_multi(a);
     else
-        send_first(a, buf_slice(&a->text), on_reply);
+        send_part(a, part_new(a, on_reply), buf_slice(&a->text));
 }
 
 /* --- caching clients --- */
@@ -537,6 +546,8 @@ void across_start(const struct across_request *request) {
     a->request = *request;
     a->is_script = !request->is_multi && (request->whole->spec->acl & ACL_SCRIPTING);
     a->clients = request->whole->client->clients;
+    a->named = request_new(a->clients->thread, NULL, NULL, NULL);
+    request_copy_name(a->named, request->named ? request->named : request->whole);
     a->begun_us = io_now_us(a->clients->thread->io);
     buf_append_slice(&a->text, request->text);
     a->request.text = (struct slice){0};
@@ -562,5 +573,5 @@ void across_run(struct request *whole, struct slice text) {
     struct run *run = mem_alloc(sizeof(*run));
     *run = (struct run){request_whole(whole)->client->thread, whole};
     across_start(&(struct across_request){
-        .whole = request_whole(whole), .text = text, .done = on_run_done, .owner = run});
+        .whole = request_whole(whole), .named = whole, .text = text, .done = on_run_done, .owner = run});
 }

@@ -19,6 +19,7 @@ struct watches;
 
 struct across_request {
     const struct request *whole;   /* borrowed until `done`; it has a client, and is first in its queue */
+    const struct request *named;   /* may have the name of an earlier attempt; NULL: `whole` may */
     struct slice text;             /* copied; one command, or the queued commands of a transaction */
     bool is_multi;                 /* MULTI and EXEC are sent around `text` */
     struct slice exec;             /* borrowed until `done`; that EXEC, if it has conditions */

@@ -7,7 +7,7 @@
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/transactions/tally.h"
-#include "proxy/clients/transactions/walk.h"
+#include "proxy/clients/walk.h"
 #include "proxy/core/credentials.h"
 #include "proxy/servers/cursors.h"
 

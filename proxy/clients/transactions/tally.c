@@ -1,6 +1,6 @@
 /* See tally.h. */
 #include "proxy/clients/transactions/tally.h"
-#include "proxy/clients/transactions/walk.h"
+#include "proxy/clients/walk.h"
 #include "proxy/servers/map/crossings.h"
 
 #define PREFIXES_MAX 8 /* different key prefixes that are counted for one request */

@@ -9,7 +9,6 @@
 #include "common/base/panic.h"
 #include "common/commands/key_search.h"
 #include "common/connection/fieldsets.h"
-#include "proxy/clients/celery.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
@@ -341,7 +340,8 @@ static void exec_done(struct request *r);
 /* A recovered reply does not come from the address that a probe was trying. */
 static bool part_lost(struct backend *b, struct request *r) {
     struct transaction *t = r->owner;
-    if (r->done != exec_done || !recovery_take_part(b, r, t->whole)) return false;
+    if (r->done != exec_done || !recovery_take_part(b, r, t->whole, t->whole, buf_slice(&t->texts)))
+        return false;
     probe_end(t->clients, goes_to(t), t->retry.serial, false);
     return true;
 }
@@ -377,6 +377,7 @@ static void send_again(struct thread *thread, struct retry *retry);
 static void await_primary(struct transaction *t) {
     struct clients *c = t->clients;
     bool probes = !outage_has_extended(t->whole);
+    outage_note_if_down(t->whole->client, servers_owner(c->servers, goes_to(t)));
     if (probes && probe_is_older(c, goes_to(t), t->retry.serial)) {
         probe_wait(c, goes_to(t), &t->retry, send_again);
         return;
@@ -412,13 +413,15 @@ static void finish_as_busy(struct transaction *t, const struct upstream *u) {
 static void send_to_owner(struct transaction *t) {
     struct thread *thread = t->clients->thread;
     struct servers *s = t->clients->servers;
-    if (may_wait(t) &&
-        outage_extends_wait(t->whole, buf_slice(&t->texts), t->begun_us, outage_affects(s, goes_to(t)))) {
-        t->begun_us = io_now_us(thread->io);
+    enum outage_verdict verdict =
+        outage_judge(thread, t->whole, buf_slice(&t->texts), servers_owner(s, goes_to(t)), &t->begun_us);
+    if (verdict == OUTAGE_EXTENDS || verdict == OUTAGE_DEFERS)
         probe_end(t->clients, goes_to(t), t->retry.serial, false);
+    if (verdict == OUTAGE_DEFERS) {
+        detour_wait(t->whole, &t->retry, on_detour_turn);
+        return;
     }
-    bool late = !thread->closing &&
-                retry_is_over(thread, upstream_wait_start_us(servers_owner(s, goes_to(t)), t->begun_us));
+    bool late = !thread->closing && verdict == OUTAGE_FAILS;
     if (late && !may_wait(t)) {
         finish(t, SLICE("-TRYAGAIN the slot of the transaction's keys has no owner: its servers point at "
                         "each other\r\n"));
@@ -563,12 +566,20 @@ static void go_on_parted(struct transaction *t) {
         send_across(t);
 }
 
-/* After an error of the proxy: EXEC was never sent, or it only reads. */
+/* After an error of the proxy: EXEC has not run, or it only reads. */
 static bool may_repeat(struct transaction *t, const struct request *exec) {
     if (!may_wait(t)) return false;
-    if (request_has_error(exec, ERROR_CLUSTERDOWN)) return true;
-    return request_has_error(exec, ERROR_MAY_HAVE_RUN) && !t->writes && !t->has_scripts && t->tries == 1 &&
-           !retry_is_over(t->clients->thread, t->begun_us) && recovery_keeps_order(t->whole);
+    if (request_has_error(exec, ERROR_CLUSTERDOWN)) {
+        outage_note(t->whole->client);
+        if (exec->name) t->begun_us = io_now_us(t->clients->thread->io);
+        return true;
+    }
+    if (!request_has_error(exec, ERROR_MAY_HAVE_RUN) || t->writes || t->has_scripts || t->tries > 1)
+        return false;
+    if (t->whole->client == NULL || t->whole->next || retry_is_over(t->clients->thread, t->begun_us))
+        return false;
+    detour_begin(t->whole);
+    return true;
 }
 
 /* A queued command, or EXEC itself, met a slot that is somewhere else: the server did nothing. */
@@ -639,7 +650,6 @@ static void send_all(struct transaction *t, struct backend *b) {
     /* Where pins can change, the keys of one slot may have parted when they arrive. */
     if (t->places.spans || t->has_scripts || t->follows_links || t->clients->servers->map->can_migrate)
         first->flags |= REQUEST_NEEDS_SHARE;
-    request_protect_like(first, t->whole);
     backend_send(b, first, multi, sizeof(multi) - 1);
     for (unsigned i = 0; i < t->count; text += queued[i++].len) {
         struct request *r = part_new(t, on_queued);
@@ -650,7 +660,7 @@ static void send_all(struct transaction *t, struct backend *b) {
     if (t->selects)
         backend_send(b, part_new(t, request_ignore), text, (size_t)(t->texts.ptr + t->texts.len - text));
     struct request *last = part_new(t, exec_done);
-    request_share_name(last, first);
+    request_copy_name(last, t->whole);
     backend_send(b, last, exec_text(t).ptr, exec_text(t).len);
 }
 
@@ -794,11 +804,6 @@ static void begin_exec(struct client *c, const struct command_spec *spec) {
     t->retry.serial = t->whole->serial;
     t->begun_us = io_now_us(c->thread->io);
     client_queue(c, t->whole, t->texts.len + t->exec.len);
-    if (t->count == 2 && celery_records_job(queued_of(t)[0].spec, queued_of(t)[1].spec)) {
-        c->flags |= CLIENT_WORKER;
-        c->awaits_jobs = true;
-    }
-    if (unlikely(c->flags & CLIENT_WORKER) && !t->has_scripts) recovery_protect(t->whole);
     if (unlikely(monitor_watched(c->clients->monitor))) show_queued(c, t, monitor_show);
     if (unlikely(c->tracker != NULL)) show_queued(c, t, tracking_read);
     if (unlikely(t->has_handlers || t->needless_selects)) make_amendments(t);

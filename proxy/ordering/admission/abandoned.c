@@ -5,6 +5,7 @@
 #include "proxy/clients/transactions/transaction.h"
 #include "proxy/commands/core/commands.h"
 #include "proxy/commands/core/places.h"
+#include "proxy/ordering/outage.h"
 #include "proxy/servers/backend.h"
 #include <pthread.h>
 
@@ -274,8 +275,11 @@ bool abandoned_precede(struct client *c, const struct command_spec *spec, const 
     if (uses_all_keys(spec)) found = oldest_in_the_way(c, ANY_SLOT);
     if (is_message(spec)) found = oldest_in_the_way(c, MESSAGE_SLOT);
     command_keys(spec, argv, argc, keys);
-    for (int i = 0; i < keys->count && !found; i++)
-        found = oldest_in_the_way(c, places_of_key(c, spec, argv[keys->refs[i].pos]));
+    for (int i = 0; i < keys->count && !found; i++) {
+        uint32_t place = places_of_key(c, spec, argv[keys->refs[i].pos]);
+        found = oldest_in_the_way(c, place);
+        if (found) outage_note_if_down(c, servers_owner(c->servers, place));
+    }
     if (found) poll_for(c, found);
     return found != 0;
 }

@@ -1,5 +1,5 @@
 /* See walk.h. */
-#include "proxy/clients/transactions/walk.h"
+#include "proxy/clients/walk.h"
 #include "common/base/panic.h"
 
 void walk_commands(const struct client *c, struct slice text,
