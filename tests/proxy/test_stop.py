@@ -6,75 +6,15 @@ import select
 import signal
 import socket
 import ssl
-import threading
 import time
 
 import pytest
 import redis
-from lib import ROUNDS, TIMEOUT_S, Certificates, ReplyError, wait_until
+from lib import ROUNDS, Certificates, Deployment, ReplyError, wait_until
 from lib.file_deployment import FileDeployment
 from lib.resp import encode
 from lib.shards import assert_shards_were_crossed, start_shards
-
-QUEUES = ["a", "b"]  # on different shards, if there are two
-POPS = [("BLPOP", "a", 0), ("BRPOP", "b", 0), ("BLPOP", *QUEUES, 0), ("BLMOVE", "a", "{a}taken", "LEFT", "LEFT", 0), ("LPOP", "b")]
-
-
-def run_with_resends(client, *words):
-    deadline_s = time.monotonic() + TIMEOUT_S
-    while True:
-        try:
-            return client.execute_command(*words)
-        except (redis.ConnectionError, redis.ResponseError) as error:
-            if isinstance(error, redis.ResponseError) and "slot not served" not in str(error):  # of a proxy that has just started
-                raise
-            assert time.monotonic() < deadline_s, "the proxy does not return"
-            time.sleep(0.01)
-
-
-@contextlib.contextmanager
-def busy_workers(connect):
-    """Twenty workers and two producers, which resend after a close. Yields a function that waits for further jobs.
-    Afterwards, each job must have reached a worker once."""
-    def produce(queue):
-        client = connect()
-        while not ending.is_set():
-            if len(pushed) - len(done) > 100:  # so that workers often find their queue empty, and block
-                time.sleep(0.001)
-                continue
-            jobs = [b"%d" % next(numbers) for _ in range(10)]
-            pushed.extend(jobs)
-            run_with_resends(client, "RPUSH", queue, *jobs)
-        run_with_resends(client, "RPUSH", queue, *["end"] * 20)
-
-    def work(pop):
-        client = connect()
-        while True:
-            reply = run_with_resends(client, *pop)
-            job = reply[1] if isinstance(reply, tuple) else reply
-            if job == b"end":
-                return
-            if job is None:
-                assert pop[0] == "LPOP"
-                time.sleep(0.001)
-            else:
-                done.append(job)
-
-    def wait_for_jobs():
-        goal = len(done) + 300
-        wait_until(lambda: len(done) > goal or any(task.done() for task in tasks), "the workers get jobs")
-
-    pushed, done, numbers, ending = [], [], itertools.count(), threading.Event()
-    with concurrent.futures.ThreadPoolExecutor(22) as pool:
-        tasks = [pool.submit(produce, queue) for queue in QUEUES] + [pool.submit(work, pop) for pop in POPS * 4]
-        try:
-            wait_for_jobs()
-            yield wait_for_jobs
-        finally:
-            ending.set()
-    for task in tasks:
-        task.result()
-    assert sorted(done) == sorted(pushed)
+from lib.workers import busy_workers, pops
 
 
 def start(sandbox):
@@ -183,7 +123,7 @@ def test_a_connection_that_resends_counts_nothing_twice(sandbox, engine, has_tls
 @pytest.mark.fixed_slots
 def test_a_blocked_client_sees_only_a_close(sandbox):
     deployment = start_shards(sandbox, 2)
-    proxy, waits = deployment.proxy, [*POPS[:4], ("XREAD", "BLOCK", 0, "STREAMS", "stream", "$")]
+    proxy, waits = deployment.proxy, [*pops()[:-1], ("XREAD", "BLOCK", 0, "STREAMS", "stream", "$")]
     clients = []
     for wait, is_first in itertools.product(waits, (False, True)):
         clients.append(proxy.connect())
@@ -195,11 +135,27 @@ def test_a_blocked_client_sees_only_a_close(sandbox):
     assert [server.client().dbsize() for server in deployment.servers] == [0, 0]
 
 
+def test_a_stop_outlasts_a_failover(sandbox):
+    deployment = Deployment(sandbox, use_ctl=True, tolerant=True).start(replicate=False)
+    deployment.set_acks(1)
+    proxy, primary, replicas = deployment.proxy, deployment.primary(), deployment.replicas()
+    busy, idle = proxy.connect(), proxy.connect()
+    busy.run("RPUSH", "jobs", "first", "second")
+    primary.run("CONFIG", "SET", "min-replicas-ack", 3, "min-replicas-ack-timeout", 60000)  # holds the reply back
+    idle.send("BLPOP", "empty", 0)
+    busy.send("BLPOP", "jobs", 0)
+    wait_until(lambda: all(replica.run("LLEN", "jobs") == 1 for replica in replicas), "the replicas have the pop")
+    primary.kill()
+    proxy.signal(signal.SIGTERM)
+    assert busy.read() == [b"jobs", b"first"] and busy.file.read() == idle.file.read() == b""
+    assert proxy.wait() == 0
+
+
 def test_what_has_arrived_runs_and_what_comes_later_does_not(sandbox):
     server, proxy = start(sandbox)
     client = proxy.connect()
     server.run("CLIENT", "PAUSE", 60000, "WRITE")
-    client.socket.sendall(b"".join(map(encode, [("RPUSH", "a", "job"), POPS[0], ("INCR", "count")])))
+    client.socket.sendall(b"".join(map(encode, [("RPUSH", "a", "job"), ("BLPOP", "a", 0), ("INCR", "count")])))
     wait_until(lambda: server.info("clients")["blocked_clients"] == 1, "the server holds the push")
     begin_stop(proxy)
     client.send("INCR", "count")
