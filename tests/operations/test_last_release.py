@@ -6,11 +6,13 @@ import shutil
 import types
 
 import pytest
+import redis
 
 from lib import ROOT, Counters, Deployment, wait_until
 from lib.file_deployment import FileDeployment
 from lib.releases import VERSION
 from lib.scaling import CLUSTER_MODE
+from lib.workers import busy_workers
 
 PROGRAMS = ["torc-server", "torc-sentinel", "torc-proxy", "torc-ctl"]
 KEYS = {b"key:%d" % i: b"%d" % i for i in range(200)}
@@ -22,23 +24,28 @@ def running_versions(deployment):
             for machine in deployment.machines for name in machine.pids() if name.startswith(tuple(ports))}
 
 
+def install(sandbox, folder):
+    for name in PROGRAMS:
+        (sandbox.build / name).unlink(missing_ok=True)
+        shutil.copy(folder / name, sandbox.build)
+
+
+def counters_at(sandbox, machine):
+    """Clients stay with the proxy process that accepted them, so each release needs new ones."""
+    target = types.SimpleNamespace(sandbox=sandbox, proxy=machine, wait_for_writes=lambda: None)
+    return Counters(target, 4, machine.host + ":", pause_s=0.02)
+
+
 def test_upgrade_and_rollback_lose_nothing_and_disturb_no_client(sandbox, released):
     """With `acks` 0, the default. Before the rollback, this build rewrites the configuration files."""
-    def install(folder):
-        for name in PROGRAMS:
-            (sandbox.build / name).unlink(missing_ok=True)
-            shutil.copy(folder / name, sandbox.build)
-
     def add_clients(machine, running):
-        """Clients stay with the proxy process that accepted them, so each release needs new ones."""
-        target = types.SimpleNamespace(sandbox=sandbox, proxy=machine, wait_for_writes=lambda: None)
-        loads.append(running.enter_context(Counters(target, 4, machine.host + ":", pause_s=0.02)))
+        loads.append(running.enter_context(counters_at(sandbox, machine)))
         for load in loads:
             load.wait_for_progress()
 
     build, sandbox.build, loads = sandbox.build, sandbox.folder / "bin", []
     sandbox.build.mkdir()
-    install(released)
+    install(sandbox, released)
     deployment = FileDeployment(sandbox, shards=2, replicas=1, down_after_milliseconds=10000)
     deployment.up()
     wait_until(lambda: deployment[0].ctl("check", check=False).returncode == 0, "the replicas have synced", pause_s=0.2)
@@ -48,7 +55,7 @@ def test_upgrade_and_rollback_lose_nothing_and_disturb_no_client(sandbox, releas
 
     with contextlib.ExitStack() as running, contextlib.ExitStack() as until_upgraded:
         add_clients(deployment[0], until_upgraded)
-        install(build)
+        install(sandbox, build)
         deployment[0].ctl("--yes", "upgrade")
         assert running_versions(deployment) == {VERSION}
         add_clients(deployment[1], running)
@@ -61,7 +68,7 @@ def test_upgrade_and_rollback_lose_nothing_and_disturb_no_client(sandbox, releas
         for output in deployment.up():
             assert "Ready" in output, output
 
-        install(released)
+        install(sandbox, released)
         deployment[0].ctl("--yes", "upgrade")
         assert running_versions(deployment) == {old_version}
         add_clients(deployment[2], running)
@@ -70,6 +77,35 @@ def test_upgrade_and_rollback_lose_nothing_and_disturb_no_client(sandbox, releas
     deployment[0].ctl("check")
     assert deployment[0].client().mget(list(KEYS)) == list(KEYS.values())
     assert deployment[0].client().config_get("maxmemory-samples") == {"maxmemory-samples": "9"}
+
+
+@pytest.mark.parametrize("acks", [0, 1])
+def test_counters_and_jobs_stay_exact_from_the_latest_release_and_back(sandbox, latest_release, acks):
+    """The clients never resend, and stay to the end. So each release's proxy meets the other's servers, and its handovers."""
+    def add_clients(machine):
+        loads.append(running.enter_context(counters_at(sandbox, machine)))
+        jobs.append(running.enter_context(busy_workers(machine.client, redis.Redis.execute_command, machine.host, pause_s=0.1)))
+        for load, wait_for_jobs in zip(loads, jobs):
+            load.wait_for_progress()
+            wait_for_jobs()
+
+    build, sandbox.build, loads, jobs = sandbox.build, sandbox.folder / "bin", [], []
+    sandbox.build.mkdir()
+    install(sandbox, latest_release)
+    deployment = FileDeployment(sandbox, shards=2, replicas=2, acks=acks, options={"appendonly": "yes"}, down_after_milliseconds=10000)
+    deployment.up()
+    wait_until(lambda: deployment[0].ctl("check", check=False).returncode == 0, "the replicas have synced", pause_s=0.2)
+    (old_version,) = running_versions(deployment)
+    with contextlib.ExitStack() as running:
+        add_clients(deployment[0])
+        for machine, programs, version in (deployment[1], build, VERSION), (deployment[2], latest_release, old_version):
+            install(sandbox, programs)
+            machine.ctl("--yes", "upgrade")
+            assert running_versions(deployment) == {version}
+            add_clients(machine)
+    for load in loads:
+        load.assert_undisturbed()
+    deployment[0].ctl("check")
 
 
 @pytest.mark.parametrize("old", ["servers", "proxy"])
