@@ -107,6 +107,7 @@ static void deliver_deferred(void *pubsub, int64_t sharded, const struct slice *
 /* A bundle that holds its messages is cancelled if its trial fails. */
 static size_t deliver_or_defer(const struct call *call, bool sharded) {
     struct trial *trial = call->keyspace->trial;
+    call->keyspace->unit.effects += !call->keyspace->frozen && !call->keyspace->follows; /* for its receipt */
     if (likely(trial == NULL) || bundle_holds(call->module))
         return bundle_publish(call->module, call->argv[1], call->argv[2], sharded,
                               call->flags & CALL_IN_EXEC);

@@ -10,6 +10,7 @@
 #include "common/base/num.h"
 #include "common/protocol/verbs.h"
 #include "common/slots/slots.h"
+#include "server/exec/numbered.h"
 #include "server/keyspace/databases.h"
 #include "server/keyspace/request/call.h"
 #include "server/memory/budget/budget.h"
@@ -315,9 +316,29 @@ void tail_note_lost_downlink(struct pubsub *ps) {
 
 /* --- publishing --- */
 
-/* The events of a transaction across shards may be void although a proxy has seen their ids. */
+/* Returns how often the running request has published this before. Most requests publish once. */
+static uint64_t count_equal_messages(struct tail *t, uint64_t request, uint64_t hash) {
+    if (request != t->request) {
+        t->request = request;
+        t->first_hash = hash;
+        if (t->later_hashes.count) map_deinit(&t->later_hashes);
+        return 0;
+    }
+    uintptr_t count = (uintptr_t)map_get(&t->later_hashes, key_of(&hash));
+    map_put(&t->later_hashes, key_of(&hash), (void *)(count + 1));
+    return count + (hash == t->first_hash);
+}
+
+/* A transaction across shards is not repeated once it has published, and another session may be running. */
 uint64_t tail_identify(struct pubsub *ps, struct slice channel, struct slice text) {
-    return rng_next(&ps->keyspace->rng) | 1;
+    const struct session *s = exec_running_session(ps->exec);
+    if (s == NULL || s->numbering == NULL || (ps->bundle && ps->bundle != &ps->turn_bundle))
+        return rng_next(&ps->keyspace->rng) | 1;
+    struct receipt_name name = numbered_name(s->numbering);
+    uint64_t request = XXH3_64bits_withSeed(&(uint64_t){htole64(name.number)}, sizeof(uint64_t), name.sender);
+    uint64_t hash =
+        XXH3_64bits_withSeed(text.ptr, text.len, XXH3_64bits_withSeed(channel.ptr, channel.len, request));
+    return (hash + 2 * count_equal_messages(&ps->tail, request, hash)) | 1;
 }
 
 static void put_message(struct pubsub *ps, struct publication *p) {
@@ -454,6 +475,7 @@ void tail_deinit(struct pubsub *ps) {
     if (t->parts.owner == NULL) return;
     clear(ps);
     map_deinit(&t->unrelayed_by_id);
+    map_deinit(&t->later_hashes);
     buf_deinit(&t->relayed_ids);
     buf_deinit(&t->record);
     buf_deinit(&t->push);

@@ -52,7 +52,10 @@ struct tail {
     size_t unrelayed_bytes;
     struct buf relayed_ids; /* for the next record */
 
-    uint64_t request, messages_of_request;
+    /* The latest request that has published, and the hashes of its messages; the map has their counts. */
+    uint64_t request, first_hash;
+    struct map later_hashes;
+
     uint64_t wait_base, awaited; /* a position on the line of messages is the base plus a stream offset */
     struct buf record, push;     /* scratch space */
 };
