@@ -12,6 +12,7 @@
 #define RETRY_US      2000
 #define SLOW_RETRY_US 50000
 #define LATE_US       2000000
+#define FAILOVER_US   4000000  /* less than a coordinator waits for its transaction */
 #define STEP_MAX_US   100000   /* a longer pause is this server's own, and does not make a queue late */
 #define EXPIRED_US    30000000 /* without progress, after which entries are dropped */
 #define IDLE_US       60000000 /* after which a link is no longer trusted */
@@ -257,13 +258,22 @@ static const struct slot_map_member *owner_of(const struct relay *r, unsigned sl
     return shard == SLOT_MAP_NONE ? NULL : &r->parts.map->members[r->parts.map->shards[shard].primary];
 }
 
+/* A later message could overtake one whose reply has left. So with `acks`, replies wait for a failover. */
+static void check_lateness(const struct relay *r, struct queue *q, int64_t late_us) {
+    const struct slot_map *map = r->parts.map;
+    const struct slot_map_member *owner = owner_of(r, q->slot);
+    bool has_replica =
+        owner && owner + 1 < map->members + map->member_count && owner[1].shard == owner->shard;
+    q->is_late |= q->age_us > (has_replica && exec_durability(r->parts.exec)->all ? FAILOVER_US : late_us);
+}
+
 static void send_batch(struct relay *r, struct queue *q) {
     const struct slot_map_member *owner = owner_of(r, q->slot);
     if (now_us(r) < q->retry_us || (owner && owner - r->parts.map->members == *r->parts.self)) return;
     struct relay_link *l = owner ? link_to(r, owner) : NULL;
     if (l == NULL || l->failed_us) {
         /* A primary that hands over and stops may be gone before the new map is here. */
-        q->is_late |= q->age_us > LATE_US / 4;
+        check_lateness(r, q, LATE_US / 4);
         return;
     }
     if (!resp_client_is_up(l->client)) return;
@@ -280,9 +290,10 @@ static void check_age(struct relay *r, struct queue *q) {
     int64_t step_us = now_us(r) - q->checked_us;
     q->checked_us = now_us(r);
     q->age_us += step_us < STEP_MAX_US ? step_us : STEP_MAX_US;
-    if (q->age_us < LATE_US) return;
-    q->is_late = true;
-    if (q->sent_on && (q->age_us > EXPIRED_US || !leads_to(q->sent_on, owner_of(r, q->slot))))
+    check_lateness(r, q, LATE_US);
+    bool is_replaced = q->sent_on && !leads_to(q->sent_on, owner_of(r, q->slot)) &&
+                       q->age_us > (q->has_sent_ids ? LATE_US / 4 : LATE_US);
+    if (q->sent_on && (q->age_us > EXPIRED_US || is_replaced))
         link_destroy(r, q->sent_on);
     else if (q->age_us > EXPIRED_US)
         finish_batch(q, false);
