@@ -4,10 +4,11 @@ import select
 
 import pytest
 from lib import Deployment, succeeds, wait_until
-from lib.proxy_clients import pipeline
+from lib.proxy_clients import pipeline, running
 from lib.repair import wait_until_caught_up
 from lib.resp import read_or_error, replies
 from lib.scaling import CLUSTER_MODE
+from proxy.test_messages import BODY, LIBRARY, MIXTURES, SUBSCRIBERS, Stream
 
 pytestmark = pytest.mark.fixed_slots
 
@@ -141,6 +142,21 @@ def test_a_restarting_server_acknowledges_no_message_that_it_drops(sandbox, grou
     assert acknowledged and set(iter(lambda: int(listener.read()[-1]), -1)) == acknowledged
 
 
+def test_a_subscriber_changes_its_channels_during_a_slow_failover(sandbox):
+    """The failover takes longer than the default timeout of five seconds."""
+    deployment, far = start(sandbox, {"one": 2})
+    far.run("CONFIG", "SET", "request-timeout", 0)
+    listener = listen(deployment, far, "SUBSCRIBE", "news")
+    old = deployment.primary("one")
+    with deployment.sentinels[0].paused():
+        old.kill()
+        listener.send("SUBSCRIBE", "more")
+        assert not select.select([listener.socket], [], [], 6)[0]
+    assert listener.read()[0] == b"subscribe"
+    far.run("PUBLISH", "more", "heard")
+    expect(listener, ["heard"])
+
+
 def test_a_subscriber_that_is_behind_the_tail_is_disconnected(sandbox):
     deployment, far = start(sandbox, {"one": 2})
     listener = listen(deployment, far, "SUBSCRIBE", "news")
@@ -221,6 +237,55 @@ def test_a_batch_without_a_reply_is_relayed_again(sandbox, has_taken):
     expect(listener, range(1 + has_taken, 3))
 
 
+@pytest.mark.parametrize("group, words", [
+    ("one", ("PUBLISH", "news", "once")), ("one", ("SPUBLISH", ONE, "once")), ("one", ("SET", ONE, 1)),
+    ("one", ("EVAL", CALL, 1, ONE, "PUBLISH", "news", "once")), ("two", ("EVAL", CALL, 1, TWO, "PUBLISH", "news", "once"))], ids=str)
+def test_a_repeated_request_delivers_no_second_message(sandbox, group, words):
+    """The replica stalls behind a large write, so it never gets the first attempt, whose reply waits for it."""
+    deployment, far = start(sandbox, {"one": 1, "two": 1, group: 3})
+    subscription = {"SPUBLISH": ("SSUBSCRIBE", ONE), "SET": ("SUBSCRIBE", "__keyevent@0__:set")}.get(words[0], ("SUBSCRIBE", "news"))
+    deployment.set_acks(1, group)
+    deployment.set_down_after(1500, group)
+    listener, publisher, old = listen(deployment, far, *subscription), deployment.proxy.connect(), deployment.primary(group)
+    first, second = deployment.replicas(group)
+    tag = ONE if group == "one" else TWO
+    with first.paused(), second.paused():
+        old.connect().send("SETRANGE", tag + "ballast", 0, "x" * 20000000)
+        wait_until(lambda: old.info("replication")["master_repl_offset"] > 20000000, "the write is in the stream")
+        publisher.send(*words)
+        expect(listener, [ONE if words[0] == "SET" else "once"])
+        old.kill()
+    publisher.read()
+    assert deployment.proxy.run("EXISTS", tag + "ballast") == 0
+    publisher.run(*words)  # the same content in another request is another message
+    listener.send("PING")
+    assert [listener.read()[0].endswith(b"message") for _ in range(2)] == [True, False]
+
+
+@pytest.mark.parametrize("how", ["kill", "pause"])
+def test_with_acks_every_message_arrives_once_through_failures(sandbox, how):
+    deployment, far = start(sandbox, {"one": 3, "two": 3})
+    for group in deployment.groups:
+        deployment.set_acks(1, group)
+        deployment.set_down_after(1000, group)
+    deployment.proxy.run("FUNCTION", "LOAD", LIBRARY)
+    for verb in SUBSCRIBERS:
+        deployment.proxy.run("SCRIPT", "LOAD", BODY % verb)
+    streams = [Stream(name, verb, sources, deployment.proxy, [deployment.proxy, far]) for name, sources in MIXTURES.items()
+               for verb in SUBSCRIBERS]
+    with running({stream.name: stream.rounds() for stream in streams}) as traffic:
+        for group in deployment.groups:
+            old = deployment.primary(group)
+            getattr(old, how)()
+            deployment.wait_for_failover(old)
+            traffic()
+            old.resume() if how == "pause" else old.start()
+            deployment.wait_until_healthy()
+            traffic()
+            for stream in streams:
+                stream.check(group)
+
+
 def test_with_acks_a_message_waits_for_a_replica_that_answers(sandbox):
     deployment, far = start(sandbox, {"one": 2})
     deployment.set_acks(1, "one")
@@ -238,6 +303,15 @@ def test_with_acks_a_message_waits_for_a_replica_that_answers(sandbox):
     assert publisher.read() == 1
 
 
+def test_equal_messages_of_one_request_all_arrive(sandbox):
+    deployment, far = start(sandbox, {"one": 1, "two": 1})
+    listener, publisher = listen(deployment, far, "SUBSCRIBE", "news"), deployment.proxy.connect()
+    listener.run("PSUBSCRIBE", "n*")
+    for keys in ([ONE], [TWO], [ONE, TWO]):
+        publisher.run("EVAL", "for n = 0, 5 do redis.call('PUBLISH', 'news', n % 2) end", len(keys), *keys)
+        expect(listener, [0, 0, 1, 1] * 3)
+
+
 def test_messages_without_subscribers_are_not_journaled(sandbox):
     deployment, _ = start(sandbox, {"one": 2, "two": 1})
     server = deployment.primary("one")
@@ -246,11 +320,15 @@ def test_messages_without_subscribers_are_not_journaled(sandbox):
     assert server.info("replication")["master_repl_offset"] - before < len(BALLAST)
 
 
-def test_a_crash_of_an_older_server_is_a_gap(sandbox, latest_release):
+def test_a_crash_of_an_older_server_is_a_gap_except_for_awaited_patterns(sandbox, latest_release):
     deployment, far = start(sandbox, {"one": 2}, program=latest_release / "torc-server")
     listener = listen(deployment, far, "SUBSCRIBE", "news")
+    worker = listen(deployment, far, "PSUBSCRIBE", "shop:/0.celery.pidbox")
     fail(deployment, "one", "kill")
     assert is_disconnected(listener)
+    deployment.wait_for_writes()
+    deployment.proxy.run("PUBLISH", "shop:/0.celery.pidbox", "heard")
+    expect(worker, ["heard"])
 
 
 def test_a_group_of_two_releases_hands_over_without_a_gap(sandbox, latest_release):

@@ -36,8 +36,8 @@ struct command {
     struct subscriber *subscriber;
     struct request *whole; /* NULL: it is settled */
     uint64_t number, barrier;
-    uint64_t arrivals;   /* merge.arrivals when it passed its barrier; UINT64_MAX: it has not */
-    int64_t deadline_us; /* for a shard that cannot be reached */
+    uint64_t arrivals; /* merge.arrivals when it passed its barrier; UINT64_MAX: it has not */
+    int64_t since_us;  /* from when a shard that cannot be reached counts against request-timeout */
     bool joins, resets;
     struct buf memberships; /* pointers to those that it begins, or ends and then owns */
     struct buf early;       /* messages that follow its reply */
@@ -203,7 +203,7 @@ static bool answers_soon(const struct downlink *d) {
 
 enum progress { PASSED, WAITING, UNREACHABLE };
 
-static enum progress check_barrier(struct subscriptions *s, const struct command *command) {
+static enum progress check_barrier(struct subscriptions *s, struct command *command) {
     enum progress progress = PASSED;
     TOPOLOGY_FOR(shard, s->servers->map) {
         const struct upstream *u = servers_upstream(s->servers, shard);
@@ -212,6 +212,7 @@ static enum progress check_barrier(struct subscriptions *s, const struct command
         if (has_passed && d->is_established) continue;
         bool is_needed = needs_shard(s, command, shard);
         if (is_unreachable(u)) {
+            if (is_needed) command->since_us = upstream_wait_start_us(u, command->since_us);
             if (is_needed && !go_without_shard(s, command, shard)) return UNREACHABLE;
         } else if (is_needed || (!has_passed && answers_soon(d))) {
             progress = WAITING;
@@ -253,7 +254,8 @@ void subscribers_settle(struct subscriptions *s) {
     s->awaits_merge = false;
     LIST_EACH(struct command, command, &s->unsettled, unsettled) {
         enum progress progress = check_barrier(s, command);
-        if (progress == UNREACHABLE && io_now_us(s->thread->io) > command->deadline_us)
+        int64_t timeout_us = (int64_t)s->thread->conf->request_timeout_ms * 1000;
+        if (progress == UNREACHABLE && io_now_us(s->thread->io) > command->since_us + timeout_us)
             disconnect(s, command->subscriber);
         if (progress != PASSED || list_linked(&command->subscriber->closing) ||
             (!command->joins && has_earlier_messages(s, command)))
@@ -448,7 +450,7 @@ static void write_reply(struct resp_writer *w, const struct subscriber *subscrib
 
 static void await_barrier(struct subscriptions *s, struct command *command) {
     command->barrier = ++s->barrier;
-    command->deadline_us = io_now_us(s->thread->io) + (int64_t)s->thread->conf->request_timeout_ms * 1000;
+    command->since_us = io_now_us(s->thread->io);
     list_append(&s->unsettled, &command->unsettled);
     channels_send_counts(s);
     ping_downlinks(s);

@@ -31,6 +31,7 @@
 #include "proxy/clients/pubsub/subscriber_counts.h"
 #include "proxy/clients/pubsub/subscriptions_int.h"
 #include "proxy/clients/tracking/tracking.h"
+#include "proxy/ordering/outage.h"
 #include "proxy/ordering/redirect.h"
 #include "proxy/servers/backend.h"
 
@@ -46,7 +47,7 @@
 
 static void map_changed(struct map_listener *l, const struct topology *old, const struct topology *now);
 static void deliver_withheld(void *owner, struct slice message);
-static void report_gap(void *owner, const char *shard_name);
+static void report_gap(void *owner, const char *shard);
 
 struct subscriptions *subscriptions_create(struct clients *clients) {
     struct subscriptions *s = mem_zalloc(sizeof(*s));
@@ -123,15 +124,28 @@ bool channel_needs_shard(struct subscriptions *s, const struct channel *ch, uint
     return servers_has_slots(servers, shard);
 }
 
-/* The shard's primary may have published while this thread was not listening. */
-static void report_gap(void *owner, const char *shard_name) {
-    struct subscriptions *s = owner;
-    uint16_t shard = topology_shard_named(s->servers->map, slice_of(shard_name));
+static void disconnect_from_shard(struct subscriptions *s, const char *name, bool spares_awaited) {
+    uint16_t shard = topology_shard_named(s->servers->map, slice_of(name));
     struct slice key;
-    void *ch;
-    for (size_t cursor = 0; shard != TOPOLOGY_NONE && map_next(&s->channels, &cursor, &key, &ch);)
-        if (channel_needs_shard(s, ch, shard))
+    void *value;
+    for (size_t cursor = 0; shard != TOPOLOGY_NONE && map_next(&s->channels, &cursor, &key, &value);) {
+        const struct channel *ch = value;
+        bool is_spared =
+            spares_awaited && ch->kind == KIND_PATTERN && outage_is_awaited(s->thread, name_of(ch));
+        if (!is_spared && channel_needs_shard(s, ch, shard))
             subscribers_disconnect(s, ch, servers_upstream(s->servers, shard)->bit);
+    }
+}
+
+/* The shard's primary may have published while this thread was not listening. */
+static void report_gap(void *owner, const char *shard) {
+    disconnect_from_shard(owner, shard, false);
+}
+
+/* The same without a position, where every failure looks like a gap. A job worker can lose a job when it
+ * reconnects, so the patterns of wait-for-keys stay. */
+static void suspect_gap(struct subscriptions *s, const char *shard) {
+    disconnect_from_shard(s, shard, true);
 }
 
 /* The rest of a `lost` push (server/pubsub/ordering.h). */
@@ -226,7 +240,7 @@ static void downlink_lost(struct backend *b) {
         if (was_heard && b->understands[VERB_TAIL] && d->position->number)
             d->position->is_interrupted = true;
         else if (was_heard || !subscriptions_are_ordered(s->servers))
-            report_gap(s, b->upstream->shard);
+            suspect_gap(s, b->upstream->shard);
         if (d->counts == COUNTS_ACCEPTED)
             subscriber_counts_note_server(s->clients->subscriber_counts, b->upstream, -1);
     }
@@ -311,7 +325,7 @@ static void on_downlink_established(struct request *r) {
     struct subscriptions *s = subscriptions_of(b);
     bool resumes = b->understands[VERB_TAIL] && d->continues_position;
     if (subscriptions_are_ordered(s->servers) && leads_to_primary(d) && !resumes)
-        report_gap(s, b->upstream->shard);
+        suspect_gap(s, b->upstream->shard);
     d->is_established = true;
     subscribers_settle(s);
 }
@@ -629,13 +643,13 @@ static void check_primaries(struct subscriptions *s) {
         const struct downlink *d = downlink_of(u);
         struct shard_position *p = downlinks_position(&s->downlinks, u->shard);
         if (p == NULL) {
-            if (is_unreachable(u)) report_gap(s, u->shard);
+            if (is_unreachable(u)) suspect_gap(s, u->shard);
             continue;
         }
         watch_replicas(s, u);
         if (d == NULL || !d->is_established || !leads_to_primary(d)) continue;
         bool is_numbered = d->backend->understands[VERB_TAIL];
-        if (p->is_interrupted && !is_numbered) report_gap(s, u->shard);
+        if (p->is_interrupted && !is_numbered) suspect_gap(s, u->shard);
         p->is_interrupted = false;
         if (!is_numbered) *p = (struct shard_position){0};
     }
