@@ -340,6 +340,7 @@ bool redirect_refused(struct backend *b, struct request *r) {
     }
     if (request_has_error(r, ERROR_READONLY) || request_has_error(r, ERROR_DEMOTED))
         return waits_for_primary(b, r); /* the server was just demoted */
+    if (b->upstream->demoted_us && request_has_error(r, ERROR_LOADING)) return waits_for_primary(b, r);
     if (lacks_record(s, &r->reply)) return waits_for_primary(b, r);
     if (request_has_error(r, ERROR_UNCONFIRMED)) return recovers(b, r);
     if (s->map->is_pool) return false; /* in a pool only the ring places keys */
@@ -565,10 +566,16 @@ static bool may_read_again(const struct backend *b, struct request *r) {
     return !(r->flags & REQUEST_PASSING) && !recovery_may_be_passed(r) && ++r->losses < REQUEST_LOSSES_MAX;
 }
 
+/* A former primary may have run a later write of the same client. */
+static bool may_ask_other(struct backend *b, struct request *r) {
+    if (backend_blocks(b, r) || (b->upstream->demoted_us && recovery_may_be_passed(r))) return false;
+    return reads_ask_other(b, r);
+}
+
 /* A request that was not sent, and most reads, are simply repeated. */
 bool redirect_lost(struct backend *b, struct request *r) {
     if (r->name) return recovers(b, r);
-    if (blocks_again(b, r) || (!backend_blocks(b, r) && reads_ask_other(b, r))) return true;
+    if (blocks_again(b, r) || may_ask_other(b, r)) return true;
     if (r->text_at >= b->out.given) return waits_for_primary(b, r);
     if (!may_read_again(b, r)) return recovers(b, r);
     if (b->upstream->thread->conf->set_timeout_ms == 0) r->moved_us = 0;
