@@ -160,6 +160,8 @@ void server_on_loaded(void *owner) {
     s->ready = true;
     guard_check_files(&s->guard);
     repl_ready(&s->repl);
+    if (!s->guard.store.now.keeps_receipts) receipt_table_distrust(&s->inquiries.table);
+    s->guard.store.next.keeps_receipts = true;
     guard_ready(&s->guard);
     log_notice(&s->log, "Ready to accept connections");
     supervisor_ready(&s->options.supervisor);

@@ -17,6 +17,7 @@
  *      #saved <offset>
  *      #confirmed <offset>
  *      #current <number>     enum current_files
+ *      #receipts yes
  *      #origin <id>
  *      #stream <id>
  *      #lineage <id> <end>   one line for each entry
@@ -124,6 +125,7 @@ void durable_state_print(const struct durable_state *k, struct buf *out) {
     if (k->saved_offset) buf_printf(out, "#saved %llu\n", (unsigned long long)k->saved_offset);
     if (k->confirmed_end) buf_printf(out, "#confirmed %llu\n", (unsigned long long)k->confirmed_end);
     if (k->files) buf_printf(out, "#current %d\n", (int)k->files);
+    if (k->keeps_receipts) buf_append_str(out, "#receipts yes\n");
     if (k->origin[0]) buf_printf(out, "#origin %s\n", k->origin);
     if (k->stream[0]) buf_printf(out, "#stream %s\n", k->stream);
     for (const struct lineage_entry *e = k->lineage.entries; e < k->lineage.entries + k->lineage.count; e++)
@@ -173,6 +175,7 @@ static bool parse_line(struct durable_state *k, const struct conf_line *line) {
     if (slice_is(name, "synced")) return k->synced = slice_is(value, "yes");
     if (slice_is(name, "files")) return k->has_files = slice_is(value, "yes");
     if (slice_is(name, "stopped")) return k->stopped = slice_is(value, "yes");
+    if (slice_is(name, "receipts")) return k->keeps_receipts = slice_is(value, "yes");
     if (slice_is(name, "saved")) return num_parse_uint64(value.ptr, value.len, &k->saved_offset);
     if (slice_is(name, "confirmed")) return num_parse_uint64(value.ptr, value.len, &k->confirmed_end);
     if (slice_is(name, "clean")) {
@@ -193,7 +196,7 @@ static bool parse_line(struct durable_state *k, const struct conf_line *line) {
 
 static bool is_newer_line(struct slice line) {
     static const char *const starts[] = {"#backup ", "#files ",  "#stopped ", "#saved ",    "#current ",
-                                         "#origin ", "#stream ", "#lineage ", "#confirmed "};
+                                         "#origin ", "#stream ", "#lineage ", "#confirmed ", "#receipts "};
     for (size_t i = 0; i < sizeof(starts) / sizeof(*starts); i++)
         if (line.len > strlen(starts[i]) && memcmp(line.ptr, starts[i], strlen(starts[i])) == 0) return true;
     return false;

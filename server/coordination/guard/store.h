@@ -32,6 +32,7 @@ struct durable_state {
     uint64_t clean_offset;  /* the stream offset of that shutdown */
     bool has_files;         /* a start should find a snapshot or an append-only file */
     bool stopped;           /* it was stopped in order, and has neither caught up nor led since */
+    bool keeps_receipts;    /* the last process wrote receipts to the files; 0.5.0 does not */
     uint64_t saved_offset;  /* until it catches up or leads: files that end earlier have lost data */
     uint64_t confirmed_end; /* while `stopped`: later writes lack their `acks`; 0: unknown */
     enum current_files files;

@@ -207,6 +207,21 @@ void receipt_table_begin_use(struct receipt_table *t) {
     end_message(t, false);
 }
 
+static void set_horizon(struct receipt_table *t, int64_t horizon_ms) {
+    struct slice key;
+    void *sender;
+    t->horizon_ms = horizon_ms;
+    for (size_t cursor = 0; map_next(&t->senders, &cursor, &key, &sender);)
+        ((struct receipt_sender *)sender)->horizon_ms = horizon_ms;
+}
+
+void receipt_table_distrust(struct receipt_table *t) {
+    if (!t->is_in_use) return;
+    set_horizon(t, io_wall_us(t->io) / 1000);
+    t->is_in_use = false;
+    receipt_table_begin_use(t);
+}
+
 void receipt_table_mention(struct receipt_table *t, struct receipt_sender *s) {
     if (t->writing) end_message(t, true);
     put_sender(begin_message(t), s, 0);
@@ -295,7 +310,7 @@ static void load(void *table, struct slice text) {
     if (text.ptr[0] == 'D') t->horizon_ms = MAX(t->horizon_ms, horizon_ms);
     if (dropped) forget(t, dropped);
     if (text.ptr[0] != 'H') return;
-    t->horizon_ms = horizon_ms;
+    set_horizon(t, horizon_ms);
     t->is_in_use = true;
 }
 

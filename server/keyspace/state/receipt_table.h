@@ -68,6 +68,8 @@ void receipt_table_init(struct receipt_table *t, struct keyspace *ks, struct io 
 void receipt_table_deinit(struct receipt_table *t);
 /* Call between requests, while a proxy is connected and the data is loaded. Has the horizon stored. */
 void receipt_table_begin_use(struct receipt_table *t);
+/* Call after loading files to which an older release may have appended writes. Moves the horizon to now. */
+void receipt_table_distrust(struct receipt_table *t);
 /* Call in each tick in which the server is not a primary. Proxies need time to ask a new one. */
 void receipt_table_follow(struct receipt_table *t);
 
