@@ -66,9 +66,7 @@ static void answered(struct request *r) {
         return;
     }
     if (c->flags & CLIENT_MID_REPLY && c->first == r) reply_passed(c);
-    bool has_error = unlikely(r->reply.len && r->reply.ptr[0] == '-');
-    if (has_error && r->name) doubt_error(r);
-    bool closes = has_error && request_has_error(r, ERROR_REPLYOOM);
+    bool closes = unlikely(r->reply.len && r->reply.ptr[0] == '-') && request_has_error(r, ERROR_REPLYOOM);
     client_advance(c);
     if (likely(!closes)) return;
     /* The server has run nothing behind a refused read, and none of it may be sent again. */
@@ -184,6 +182,7 @@ void client_advance(struct client *c) {
         if (c->first == NULL) c->last = NULL;
         c->queued--;
         c->queued_bytes -= r->cost;
+        if (unlikely(r->flags & REQUEST_NAMED)) doubt_error(r);
         note(c->clients, r);
         if (needs_replied_hook(c)) c->clients->hooks->replied(c, r);
         if (unlikely(r->misread_fields != 0) && r->reply.len) remove_misread_fields(r);
