@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/routing/reads.h"
+#include "proxy/ordering/outage.h"
 #include "proxy/ordering/overdue.h"
 #include "proxy/ordering/probe.h"
 #include "proxy/ordering/redirect.h"
@@ -175,7 +176,7 @@ void held_add_select(struct client *c) {
 
 static const char *refusal(struct client *c, const struct held_request *h) {
     struct overdue_route route = {h->footprint.slot, true, client_credentials(c)};
-    if (c->flags & CLIENT_CLOSED) return "ERR the client has disconnected";
+    if (c->flags & CLIENT_CLOSED || outage_drops(h->whole)) return "ERR the client has disconnected";
     return c->overdue && overdue_would_be_overtaken(c, route) ? OVERDUE_ERROR : NULL;
 }
 
