@@ -346,6 +346,7 @@ static void take_shared_push(struct backend *b) {
     b->caller = NULL;
     while (b->first)
         pop(b);
+    b->owes_confirmation = false; /* the server would skip it, and not reply */
     backend_send_own(b, VERB_ARGV(VERB_RESUME, SLICE("")), VERB_ARGC, request_ignore);
     b->upstream->traffic->halted(b, skipped);
 }
