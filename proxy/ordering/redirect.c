@@ -566,10 +566,10 @@ static bool may_read_again(const struct backend *b, struct request *r) {
     return !(r->flags & REQUEST_PASSING) && !recovery_may_be_passed(r) && ++r->losses < REQUEST_LOSSES_MAX;
 }
 
-/* A former primary may have run a later write of the same client. */
+/* A former primary may have run a later write of the same client, or have lost an earlier one. */
 static bool may_ask_other(struct backend *b, struct request *r) {
-    if (backend_blocks(b, r) || (b->upstream->demoted_us && recovery_may_be_passed(r))) return false;
-    return reads_ask_other(b, r);
+    bool has_order = recovery_may_be_passed(r) || detour_applies(request_whole(r), b->conns_id);
+    return !backend_blocks(b, r) && !(b->upstream->demoted_us && has_order) && reads_ask_other(b, r);
 }
 
 /* A request that was not sent, and most reads, are simply repeated. */
