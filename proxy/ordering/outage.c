@@ -95,3 +95,29 @@ enum outage_verdict outage_judge(struct thread *t, struct request *whole, struct
     c->extended_serial = whole->serial;
     return OUTAGE_EXTENDS;
 }
+
+/* --- locks of transactions across shards --- */
+
+int64_t outage_any_start_us(struct servers *s, int64_t since_us) {
+    TOPOLOGY_FOR(shard, s->map) since_us = upstream_wait_start_us(servers_upstream(s, shard), since_us);
+    return since_us;
+}
+
+bool outage_may_hold_locks(struct servers *s) {
+    bool may = s->thread->conf->set_timeout_ms == 0;
+    TOPOLOGY_FOR(shard, s->map) {
+        int64_t down_us = servers_upstream(s, shard)->last_down_us;
+        may |= down_us && !retry_is_over(s->thread, down_us);
+    }
+    return may;
+}
+
+bool outage_waits_for_lock(const struct request *whole, struct slice text) {
+    struct client *c = whole->client;
+    if (c == NULL || c->thread->closing || !outage_may_hold_locks(c->servers)) return false;
+    outage_note(c);
+    bool is_over = retry_is_over(c->thread, outage_any_start_us(c->servers, c->outage_since_us));
+    if (is_over && !outage_awaits_any(c, text)) return false;
+    detour_begin(whole);
+    return true;
+}

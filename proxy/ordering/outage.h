@@ -34,6 +34,15 @@ void outage_note_if_down(struct client *c, const struct upstream *u); /* not in 
 /* Whether the request's client has left during an outage. It then gets no further command run. */
 bool outage_drops(const struct request *whole);
 
+/* For a request that may depend on any shard, as through a lock: from when its wait counts. */
+int64_t outage_any_start_us(struct servers *s, int64_t since_us);
+/* Whether a failure may be why keys stay locked. By default that is assumed, because a silent primary is
+ * noticed later than its locks. */
+bool outage_may_hold_locks(struct servers *s);
+/* Whether `whole`, which has got ERROR_LOCKED, is to be sent again. If so, its client has begun a detour. The
+ * first request of its queue retries after a pause, and any other waits in the detour. */
+bool outage_waits_for_lock(const struct request *whole, struct slice text);
+
 /* Whether a key or channel matches wait-for-keys; whether one of the commands in `text` has such a one. */
 bool outage_is_awaited(const struct thread *t, struct slice name);
 bool outage_awaits_any(const struct client *c, struct slice text);

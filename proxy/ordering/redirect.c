@@ -31,7 +31,7 @@ struct parked {
     uint64_t conns_id;
     unsigned tries; /* attempts to reach a primary */
     uint8_t proto;
-    bool is_private;
+    bool is_private, is_locked;
     bool waits;                     /* waits for a failover, not for the slot's new owner */
     int64_t timeout_at_us;          /* of a blocking command: see blocked_timeout_at_us; 0: it is another */
     struct credentials *as;         /* held; the user that its connection logs in as */
@@ -193,8 +193,8 @@ static void resend(struct thread *t, struct retry *retry) {
     bool late;
     if (!judge_wait(t, p, owner, &late)) return;
     if (r->done && !late) to = p->at[0] ? servers_at(s, p->at) : owner;
-    bool times_out =
-        r->client && p->timeout_at_us && io_now_us(t->io) >= p->timeout_at_us && outage_affects(to);
+    bool times_out = r->client && p->timeout_at_us && io_now_us(t->io) >= p->timeout_at_us &&
+                     (outage_affects(to) || p->is_locked);
     struct backend *b =
         to && !times_out ? next_backend(r, to, p->is_private, p->db, p->proto, p->conns_id, p->as) : NULL;
     bool is_wanted = !p->is_private || r->client;
@@ -231,6 +231,7 @@ static struct retry *park(struct backend *b, struct request *r, uint16_t slot, c
     struct parked *p = parked_new(r, b->db, b->proto, b->conns_id, b->credentials);
     p->slot = slot;
     p->is_private = backend_is_private(b);
+    p->is_locked = request_has_error(r, ERROR_LOCKED);
     if (at) memcpy(p->at, at, strlen(at));
     read_for_resend(b, r, &p->text);
     if (backend_blocks(b, r))
@@ -329,6 +330,28 @@ static bool lacks_record(const struct servers *s, const struct buf *reply) {
            topology_slots_owned(s->map) == SLOTS_COUNT;
 }
 
+/* It is no probe, because the other keys of its slot are free. */
+static bool waits_for_lock(struct backend *b, struct request *r) {
+    struct thread *t = b->upstream->thread;
+    const struct request *whole = request_whole(r);
+    if (!b->understands[VERB_SENDER]) return false; /* it does not halt here, so a later one may have run */
+    if (backend_is_private(b))
+        return t->conf->set_timeout_ms == 0 && !t->closing && backend_blocks(b, r) && waits_for_primary(b, r);
+    struct buf text = {0};
+    backend_read_back(b, r, &text);
+    bool waits = r->place != REQUEST_NO_PLACE && outage_waits_for_lock(whole, buf_slice(&text));
+    buf_deinit(&text);
+    if (!waits) return false;
+    stop_probing(t, r);
+    struct retry *parked = park(b, r, (uint16_t)r->place, NULL);
+    LIST_OWNER(parked, struct parked, retry)->waits = true;
+    if (whole->client->first == whole)
+        retry_after(t, parked, UINT8_MAX, resend_aside);
+    else
+        detour_wait(whole, parked, resend_aside);
+    return true;
+}
+
 bool redirect_refused(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     struct servers *s = t->members[CREW_SERVERS];
@@ -343,6 +366,7 @@ bool redirect_refused(struct backend *b, struct request *r) {
     if (b->upstream->demoted_us && request_has_error(r, ERROR_LOADING)) return waits_for_primary(b, r);
     if (lacks_record(s, &r->reply)) return waits_for_primary(b, r);
     if (request_has_error(r, ERROR_UNCONFIRMED)) return recovers(b, r);
+    if (request_has_error(r, ERROR_LOCKED)) return waits_for_lock(b, r);
     if (s->map->is_pool) return false; /* in a pool only the ring places keys */
     if (has_parted(r)) {
         if (backend_blocks(b, r) && r->client && r->client->first == r) r->flags |= REQUEST_RUNS_ALONE;

@@ -190,6 +190,7 @@ static struct upstream *assemble_shard(struct servers *s, struct spares *spares,
         u->primary = NULL;
         u->demoted_us = 0;
         u->down_since_us = 0;
+        u->last_down_us = io_now_us(s->thread->io);
         if (s->thread->conf->set_timeout_ms == 0) u->slow_us = io_now_us(s->thread->io);
         backends_promote(u);
         forget_checks(u);

@@ -102,6 +102,7 @@ void upstream_tend(struct upstream *u, int64_t now_us) {
         u->down_since_us = 0;
     else if (u->down_since_us == 0)
         u->down_since_us = now_us;
+    if (u->down_since_us) u->last_down_us = now_us;
     const struct proxy_options *conf = u->thread->conf;
     if (conf->sentinels && conf->set_timeout_ms == 0 && upstream_is_being_mended(u)) u->slow_us = now_us;
 }

@@ -134,6 +134,7 @@ struct upstream {
     bool refuses_pings;        /* the latest one has failed, or has shown that it serves nothing */
     int64_t slow_us;           /* when it was last awaited although it is down */
     int64_t answers_since_us;  /* since when it has answered these PINGs promptly; 0: it has not */
+    int64_t last_down_us;      /* when it was last down, or has replaced a primary */
     int64_t down_since_us;     /* 0: it is not down */
     struct backend *busy_conn; /* the shared connection that its busy script holds up, or NULL */
     char busy_error[160];      /* valid with busy_conn */

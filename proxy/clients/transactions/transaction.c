@@ -582,6 +582,14 @@ static bool may_repeat(struct transaction *t, const struct request *exec) {
     return true;
 }
 
+static void await_lock(struct transaction *t) {
+    probe_end(t->clients, goes_to(t), t->retry.serial, false);
+    if (t->whole->client->first == t->whole)
+        retry_after(t->clients->thread, &t->retry, UINT8_MAX, on_detour_turn);
+    else
+        detour_wait(t->whole, &t->retry, on_detour_turn);
+}
+
 /* A queued command, or EXEC itself, met a slot that is somewhere else: the server did nothing. */
 static void exec_done(struct request *r) {
     struct transaction *t = r->owner;
@@ -592,8 +600,14 @@ static void exec_done(struct request *r) {
         moved = true;
     }
     if (doubts_null(t, buf_slice(&r->reply))) return;
-    if (t->watched && (moved || t->parted)) {
+    bool awaits_lock =
+        exec_errors_has(&r->reply, ERROR_LOCKED) && outage_waits_for_lock(t->whole, buf_slice(&t->texts));
+    if (t->watched && (moved || t->parted || awaits_lock)) {
         repeat_watched(t);
+        return;
+    }
+    if (awaits_lock) {
+        await_lock(t);
         return;
     }
     bool is_not_local = request_has_error(r, ERROR_NOTLOCAL);

@@ -145,6 +145,7 @@ static struct exec_verdict hold_if_locked(void *owner, struct call *call) {
     if (lock == NULL) return EXEC_PASS;
     if (call->flags & CALL_PROBE) return EXEC_HOLD;
     if (txn_record_is_stuck(q->keyspace, lock)) {
+        if (exec_may_halt(call->session) && exec_halt(call)) return EXEC_TAKE; /* no later one may pass it */
         q->stats.stuck++;
         return exec_refusal(LOCK_STUCK_ERROR);
     }
