@@ -8,6 +8,7 @@
 #include "common/base/panic.h"
 #include "server/cluster/homes.h"
 #include "server/coordination/transaction/batch_receipts.h"
+#include "server/coordination/transaction/kept_replies.h"
 #include "server/coordination/transaction/traces.h"
 #include "server/coordination/transaction/watched_deadline.h"
 #include "server/memory/budget/budget.h"
@@ -114,6 +115,17 @@ static void put_keys(const struct work *w, size_t part, enum lock_values values,
     }
 }
 
+static void put_names_and_watchers(const struct batch *b, struct buf *body) {
+    struct buf tokens = {0};
+    BATCH_FOR_REQUESTS(r, b) {
+        if (r->name.id && !b->read_only) kept_replies_put_name(&tokens, &r->name);
+    }
+    if (tokens.len) buf_append_char(&tokens, ' ');
+    buf_append_slice(&tokens, buf_slice(&batch_request_after(b, NULL)->watchers));
+    fields_put_bytes(body, buf_slice(&tokens));
+    buf_deinit(&tokens);
+}
+
 void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body) {
     struct buf keys = {0};
     uint64_t flags = b->read_only ? 0 : PREPARE_WRITES, number = 0;
@@ -133,7 +145,7 @@ void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body) {
                  : values == LOCK_MARKED_VALUES ? PREPARE_MARKED_VALUES
                                                 : PREPARE_VALUES_THAT_FIT;
     fields_put_number(body, flags | (uint64_t)FEATURE_LEVEL_CURRENT << PREPARE_LEVEL_SHIFT);
-    fields_put_bytes(body, buf_slice(&batch_request_after(b, NULL)->watchers));
+    put_names_and_watchers(b, body);
     fields_put_bytes(body, buf_slice(&keys));
     buf_deinit(&keys);
     FOR_WORKS(r, b) {

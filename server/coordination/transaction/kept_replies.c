@@ -1,13 +1,18 @@
-/* An item is `<length of the id> <id><body>`. The journal carries it in a message of the receipts, where a
+/* An item is `<length of the id> <id><body>`. The body has the names as a further field, which coordinators
+ * do not read. The journal carries it in a message of the receipts, where a
  * replica of release 0.5.0 expects it. Dropping is not journaled: each server does it by the same rules. */
 #include "server/coordination/transaction/kept_replies.h"
 #include "common/base/fields.h"
+#include "common/base/hash.h"
 #include "common/base/split.h"
 #include "common/base/split_number.h"
 #include "common/io/io.h"
 #include "server/coordination/transaction/traces.h"
 #include "server/memory/budget/budget.h"
 
+#define NAME_BYTES      8
+#define NAMES_MARK      '#'
+#define REPEATS_MARK    '!' /* instead, if any of the requests has been sent before */
 #define ID_MARK         'r'
 #define REPLIES_MAX     ((size_t)1 << 20)  /* of one request; no receipt would hold more */
 #define TABLE_BYTES_MAX ((size_t)16 << 20) /* reached only while a batch is stuck, or by an older release */
@@ -121,6 +126,42 @@ void kept_replies_tick(struct kept_replies *all) {
     }
 }
 
+/* --- names --- */
+
+/* A name becomes a hash, in bytes that cannot end a token. */
+void kept_replies_put_name(struct buf *names, const struct request_name *name) {
+    uint64_t hash = XXH3_64bits((uint64_t[]){name->id, name->number}, 2 * sizeof(uint64_t));
+    if (names->len == 0) buf_append_char(names, NAMES_MARK);
+    if (name->is_repeat) names->ptr[0] = REPEATS_MARK;
+    for (int i = 0; i < NAME_BYTES; i++, hash >>= 8)
+        buf_append_char(names, (char)(hash | 0x80));
+}
+
+struct slice kept_replies_take_names(struct slice *watchers) {
+    bool has_names = watchers->len && (watchers->ptr[0] == NAMES_MARK || watchers->ptr[0] == REPEATS_MARK);
+    return has_names ? slice_take_until(watchers, ' ') : SLICE("");
+}
+
+static bool has_any_name(const struct kept_entry *e, struct slice names) {
+    struct slice own = SLICE("");
+    for (struct fields in = {.rest = e->body}; in.rest.len;)
+        own = fields_bytes(&in);
+    for (size_t i = 1; i + NAME_BYTES <= own.len; i += NAME_BYTES)
+        for (size_t k = 1; k + NAME_BYTES <= names.len; k += NAME_BYTES)
+            if (memcmp(own.ptr + i, names.ptr + k, NAME_BYTES) == 0) return true;
+    return false;
+}
+
+/* The same coordinator has its receipts. It repeats a request only if it left that out of the earlier batch.
+ */
+bool kept_replies_have_applied(const struct kept_replies *all, struct slice id, struct slice names) {
+    if (names.len == 0 || names.ptr[0] != REPEATS_MARK) return false;
+    LIST_EACH(const struct kept_entry, e, &all->by_age, by_age) {
+        if (!slice_eq(trace_origin(e->id), trace_origin(id)) && has_any_name(e, names)) return true;
+    }
+    return false;
+}
+
 /* --- as state --- */
 
 static void replay(void *owner, struct slice item, bool from_primary) {
@@ -130,22 +171,20 @@ static void replay(void *owner, struct slice item, bool from_primary) {
     receipts_journal_part(all->parts->keyspace, item);
 }
 
-/* A participant that only applies the effects of the coordinator's commands has no replies. */
-void kept_replies_write(struct kept_replies *all, struct slice id, struct slice body) {
+void kept_replies_write(struct kept_replies *all, struct slice id, struct slice names, struct slice body) {
     if (!kept_replies_are_wanted(id)) return;
     struct buf item = {0};
     char digits[NUM_INT64_CHARS_MAX];
-    bool has_replies = false;
     buf_append(&item, digits, num_format_int64(digits, (int64_t)id.len));
     buf_append_char(&item, ' ');
     buf_append_slice(&item, id);
     for (struct fields in = {.rest = body}; in.rest.len;) {
         struct slice replies = fields_bytes(&in);
         if (replies.len > REPLIES_MAX) replies.len = 0;
-        has_replies |= replies.len != 0;
         fields_put_bytes(&item, replies);
     }
-    if (has_replies) replay(all, buf_slice(&item), false);
+    fields_put_bytes(&item, names);
+    replay(all, buf_slice(&item), false);
     buf_deinit(&item);
 }
 

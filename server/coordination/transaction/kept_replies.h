@@ -4,7 +4,11 @@
  * The last word of such a batch's id is `<counter>-<distance>r`. When the batch began, its coordinator had
  * ended all batches below counter - distance. That is safe before the COMMIT is sent, so the participant and
  * its replicas drop those batches' replies without any further message. The id carries this because locks,
- * commit records and older releases keep it as it is. Release 0.5.0 writes `<counter>r`. */
+ * commit records and older releases keep it as it is. Release 0.5.0 writes `<counter>r`.
+ *
+ * The names of the requests are kept too. If the coordinator's shard loses a commit record, it loses the
+ * receipts with it, and the proxy repeats requests that a participant has applied. The participant then
+ * refuses them. The names travel in the PREPARE, and are the lock's payload until the COMMIT. */
 #ifndef TORC_TRANSACTION_KEPT_REPLIES_H
 #define TORC_TRANSACTION_KEPT_REPLIES_H
 
@@ -31,8 +35,16 @@ void kept_replies_tick(struct kept_replies *all);
 void kept_replies_mark_id(struct buf *id, uint64_t distance);
 bool kept_replies_are_wanted(struct slice id);
 
+/* For a coordinator: appends a name to `names`. They form the first token among the watchers of a PREPARE,
+ * which older releases take for that of another shard. */
+void kept_replies_put_name(struct buf *names, const struct request_name *name);
+/* Takes that token off `watchers`. It is empty if there is none. */
+struct slice kept_replies_take_names(struct slice *watchers);
+/* Whether the batch `id` repeats a request that was applied here for another coordinator. */
+bool kept_replies_have_applied(const struct kept_replies *all, struct slice id, struct slice names);
+
 /* Journals the body of an APPLIED, if the id asks for that. The caller ends the unit. */
-void kept_replies_write(struct kept_replies *all, struct slice id, struct slice body);
+void kept_replies_write(struct kept_replies *all, struct slice id, struct slice names, struct slice body);
 /* Empty if it is not kept. */
 struct slice kept_replies_find(const struct kept_replies *all, struct slice id);
 

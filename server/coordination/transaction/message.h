@@ -14,8 +14,8 @@
 #include "common/base/fields.h"
 
 enum message_type {
-    /* Body: the flags, the watchers' tokens, the keys; then for each request of the batch that borrows, its
-     * number and what it asks for. */
+    /* Body: the flags, the names (kept_replies.h) and the watchers' tokens, the keys; then for each request
+     * of the batch that borrows, its number and what it asks for. */
     MESSAGE_PREPARE = 'P',
     /* Body: pairs of a request's number and a piece of the values for it. It is empty while the participant
        waits for its disk. */

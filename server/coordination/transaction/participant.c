@@ -36,6 +36,8 @@
 #define CONFINED_ERROR                                                                                       \
     "ERR A search in a script or MULTI would take the names of confined keys out of their site. Nothing "    \
     "was executed. Send it by itself"
+#define HALF_APPLIED_ERROR                                                                                   \
+    "ERR A shard has lost its part of this transaction in a failover, but the other parts may have happened"
 #define OUTDATED_ERROR "TRYAGAIN The shards have different records of the deployment. Nothing was executed"
 
 enum job_stage {
@@ -69,7 +71,7 @@ struct job {
     /* PREPARE */
     uint64_t flags;          /* enum prepare_flags */
     unsigned supplied_level; /* the highest feature level among the values that it supplies */
-    struct slice watchers;
+    struct slice names, watchers;
     int64_t watched_deadline_ms;
     struct work_supply *supply;
     uint64_t borrower; /* the request of the batch that `supply` is for */
@@ -330,7 +332,7 @@ static void supply_values(struct job *job, struct budget *budget) {
 static void lock_and_supply(struct job *job) {
     const struct transaction_parts *parts = job->participant->parts;
     must(guard_is_primary(parts->guard) && parts->service == SERVICE_NORMAL);
-    txn_lock(parts->keyspace, job->id, job->flags & PREPARE_KEEPS_LOCK ? SLICE(KEPT_LOCK) : SLICE(""),
+    txn_lock(parts->keyspace, job->id, job->flags & PREPARE_KEEPS_LOCK ? SLICE(KEPT_LOCK) : job->names,
              job->keys.keys, job->keys.count, job->flags & PREPARE_WRITES);
     unit_end(parts->keyspace, NULL);
     parts->stats->prepared++;
@@ -360,6 +362,8 @@ static void on_prepare_turn(struct lock_request *request, enum lock_outcome outc
                                                     memory_use_is_gated(parts->keyspace, use));
     if (outcome == LOCK_NOT_PRIMARY)
         job_destroy(job);
+    else if (kept_replies_have_applied(&job->participant->replies, job->id, job->names))
+        answer_now(job, MESSAGE_REFUSED, HALF_APPLIED_ERROR);
     else if (error)
         answer_now(job, MESSAGE_REFUSED, error);
     else if (parts->service != SERVICE_NORMAL)
@@ -402,6 +406,7 @@ void participant_prepare(struct participant *p, struct shard_peer *peer, const s
     struct job *job = job_create(p, peer, m->id, m->body);
     job->flags = fields_number(&job->body, UINT64_MAX);
     job->watchers = fields_bytes(&job->body);
+    job->names = kept_replies_take_names(&job->watchers);
     buf_append_slice(&job->keys.fields, fields_bytes(&job->body));
     if (!check_homes(job)) return;
     watchers_put_keys(p->parts, job->watchers, &job->keys.fields);
@@ -476,7 +481,7 @@ static void join_bundle(struct job *job) {
 
 static void apply(struct job *job, const struct txn_record *lock) {
     const struct transaction_parts *parts = job->participant->parts;
-    struct buf replies = {0};
+    struct buf replies = {0}, names = {0};
     must(job->stage == APPLYING && !job->building_last && job->body.rest.len == 0);
     must(lock->kind == TXN_LOCK && slice_eq(lock->id, job->id));
     key_fields_put(&job->keys.fields, lock->keys, lock->key_count);
@@ -484,6 +489,7 @@ static void apply(struct job *job, const struct txn_record *lock) {
     work_unit_begin(parts->work);
     join_bundle(job);
     bool widened = widen_room(job);
+    buf_append_slice(&names, lock->payload);
     txn_record_drop(parts->keyspace, lock);
     must_slow(!key_list_has_lock(&job->keys, parts->keyspace));
     for (size_t i = 0; i < job->write_count; i++) {
@@ -497,10 +503,11 @@ static void apply(struct job *job, const struct txn_record *lock) {
     keyspace_restore_room(parts->keyspace, widened);
     bundles_pause(parts->pubsub);
     if (job->trace.len) traces_add(parts->traces, job->trace);
-    kept_replies_write(&job->participant->replies, job->id, buf_slice(&job->answer_body));
+    kept_replies_write(&job->participant->replies, job->id, buf_slice(&names), buf_slice(&job->answer_body));
     work_unit_end(parts->work);
     budget_book(parts->keyspace->budget, ACCOUNT_QUERIES, &job->built_bytes, 0);
     buf_deinit(&replies);
+    buf_deinit(&names);
 }
 
 static void on_apply_turn(struct lock_request *request, enum lock_outcome outcome) {
