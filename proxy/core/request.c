@@ -79,6 +79,13 @@ void request_copy_name(struct request *to, const struct request *from) {
     to->flags |= REQUEST_NAMED;
 }
 
+void request_forget_name(struct request *r) {
+    mem_free(r->name);
+    r->name = NULL;
+    r->losses = 0;
+    r->flags &= (uint16_t)~REQUEST_NAMED;
+}
+
 void request_ignore(struct request *r) {}
 
 void request_fail(struct thread *t, struct request *r, const char *fmt, ...) {

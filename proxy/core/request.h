@@ -134,6 +134,7 @@ static inline const struct request *request_whole(const struct request *r) {
 
 /* Does nothing if `from` has no name. */
 void request_copy_name(struct request *to, const struct request *from);
+void request_forget_name(struct request *r);
 static inline int64_t request_name_age_ms(const struct thread *t, const struct request_name *name) {
     return (io_elapsed_us(t->io) - name->first_sent_us) / 1000 + 1;
 }

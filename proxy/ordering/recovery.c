@@ -23,7 +23,7 @@ struct inquiry {
     int64_t since_us;
     uint64_t epoch; /* of the shard that is being asked */
     unsigned tries;
-    bool was_lost;
+    bool was_lost, is_across;
 };
 
 bool recovery_may_be_passed(const struct request *r) {
@@ -114,11 +114,24 @@ static bool blocking_waits(struct inquiry *q) {
     return true;
 }
 
+/* The answer also waits for the participants. A blocking command has its own timeout (waiters.h), and an
+ * element that it has popped must be put back. */
+static bool across_waits(struct inquiry *q) {
+    struct thread *t = q->thread;
+    const struct request *whole = q->of.whole;
+    q->since_us = outage_any_start_us(t->members[CREW_SERVERS], q->since_us);
+    if (t->closing || t->conf->set_timeout_ms) return false;
+    bool blocks = whole->spec->flags & COMMAND_BLOCKING;
+    if (whole->client == NULL) return blocks && io_now_us(t->io) - q->since_us < UNANSWERED_POP_US;
+    return (blocks || outage_awaits_any(whole->client, q->of.text)) && !outage_drops(whole);
+}
+
 /* The request of a client that has left is still asked about, so that it cannot run after the client's retry.
  */
 static bool may_wait(struct inquiry *q, const struct upstream *u) {
     struct thread *t = q->thread;
     if (q->of.timeout_at_us && t->conf->set_timeout_ms == 0) return !t->closing && blocking_waits(q);
+    if (q->is_across && across_waits(q)) return true;
     if (outage_drops(q->of.whole)) return !retry_is_over(t, upstream_wait_start_us(u, q->since_us));
     return outage_judge(t, q->of.whole, q->of.text, u, &q->since_us) != OUTAGE_FAILS;
 }
@@ -179,7 +192,8 @@ void recovery_begin(struct backend *b, const struct recovery *recovery) {
     struct request *r = recovery->request;
     struct inquiry *q = mem_alloc(sizeof(*q));
     *q = (struct inquiry){.thread = u->thread, .of = *recovery, .was_lost = b->state == BACKEND_CLOSING};
-    bool counts_from_send = !q->was_lost || u->thread->conf->set_timeout_ms;
+    q->is_across = b->kind == BACKEND_COORDINATING;
+    bool counts_from_send = (!q->was_lost && !q->is_across) || u->thread->conf->set_timeout_ms;
     q->since_us = counts_from_send && !recovery->timeout_at_us ? r->sent_us : io_now_us(u->thread->io);
     list_init(&q->doubt);
     if (was_sent(b, r)) give_name(b, r);

@@ -155,7 +155,7 @@ def test_a_server_user_without_multi(sandbox):
     assert answers(c, [("MSETNX", A, 1, C, 1), ("INCR", C)] * 3) == [1, 2, 0, 3, 0, 4]
 
 
-def test_a_batch_whose_outcome_is_unknown_is_not_repeated(deployment):
+def test_a_batch_whose_connection_is_lost_runs_once(deployment):
     c, coordinator = connect(deployment), deployment.primary("shard2")
     c.run("MSETNX", "link:" + A, 1, "link:" + C, 1)
     before = coordinator.info("cluster")["transaction_batches"]
@@ -167,9 +167,8 @@ def test_a_batch_whose_outcome_is_unknown_is_not_repeated(deployment):
         for line in coordinator.run("CLIENT", "LIST").splitlines():
             if "cmd=exec" in line:
                 coordinator.run("CLIENT", "KILL", "ID", line.split()[0][3:])
-        got = outcomes([read_or_error(c) for _ in commands])
-    assert got[0] == [1, 1] and len(got) == 4 and all("may have happened" in reply for reply in got[1:]), got
-    assert c.run("MGET", A, C) == [None, b"1"]
+    assert outcomes([read_or_error(c) for _ in commands]) == [[1, 1], [1, 2], [2, 3], [3, 4]]
+    assert c.run("MGET", A, C) == [b"3", b"4"]
 
 
 def test_a_batch_ends_with_its_client_and_with_the_proxy(deployment):

@@ -382,14 +382,20 @@ static void fail(struct wait_queues *q, struct ticket *t, const struct upstream 
     set_woken(q, t);
 }
 
+/* It counts as blocked, so it ends at its own timeout (ordering/outage.h). */
+static void wait_in_outage(struct wait_queues *q, struct ticket *t) {
+    t->stalled_us = io_now_us(q->clients->thread->io);
+    if (t->unconfirmed) post(q, t, WAIT_BLOCKS);
+    t->unconfirmed = 0;
+    STAKES_FOR(s, t) list_remove(&s->unconfirmed);
+}
+
 static void tend_ticket(struct wait_queues *q, struct ticket *t) {
     struct shards shards = shards_of(q, t);
     bool is_passed_over = false;
     STAKES_FOR(s, t) is_passed_over |= shards.down && has_news(s);
     if (t->unconfirmed == 0 && !is_passed_over) t->stalled_us = 0;
-    /* Some workers exit at any error. */
-    if (t->stalled_us && shards.down && q->clients->thread->conf->set_timeout_ms == 0)
-        t->stalled_us = io_now_us(q->clients->thread->io);
+    if (t->stalled_us && shards.down && q->clients->thread->conf->set_timeout_ms == 0) wait_in_outage(q, t);
     if (t->stalled_us && retry_is_over(q->clients->thread, t->stalled_us))
         fail(q, t, shards.down);
     else if (t->unconfirmed == 0 && !shards.down && (shards.bits & (shards.bits - 1)) == 0)

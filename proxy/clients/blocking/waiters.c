@@ -13,6 +13,8 @@
 #include "proxy/ordering/blocked.h"
 #include "proxy/ordering/redirect.h"
 
+#define RECHECK_US 100000
+
 struct waiter {
     struct clients *clients;
     struct request *whole; /* its client is NULL once that has left */
@@ -27,7 +29,7 @@ struct waiter {
     unsigned lookups; /* unanswered requests for the meaning of `$` */
     bool is_busy;     /* a try, a pause before one, or the lookups are in progress */
     bool has_tried;
-    bool is_orphan;   /* its client has left while it was busy */
+    bool is_orphan;   /* its client has left, or was answered, while it was busy */
     bool has_blocked; /* its keys were found empty */
     bool is_over;     /* it has timed out or was unblocked */
     bool with_error;  /* by CLIENT UNBLOCK … ERROR */
@@ -76,10 +78,20 @@ static bool has_ended(const struct waiter *w) {
     return w->is_over || w->whole->client == NULL;
 }
 
+/* A try that waits for a failover goes on without its client, and puts back what it has popped. What a move
+ * has taken could not be put back. */
 static void on_timeout(struct io_timer *timer) {
     struct waiter *w = LIST_OWNER(timer, struct waiter, timeout);
+    struct client *c = w->whole->client;
     w->is_over = true;
-    if (w->has_blocked && !w->is_busy) finish_unserved(w);
+    if (w->has_blocked && !w->is_busy) {
+        finish_unserved(w);
+    } else if (c && c->outage_since_us && w->is_busy && blocked_pops(w->whole->spec) && !c->tracker) {
+        waiters_leave(c);
+        blocked_time_out(c->thread, w->whole);
+    } else if (c) {
+        io_timer_set(c->thread->io, timer, io_now_us(c->thread->io) + RECHECK_US);
+    }
 }
 
 void waiters_unblock(struct client *c, bool with_error) {
@@ -219,6 +231,7 @@ static bool has_met_failure(const struct waiter *w, struct slice reply) {
 static void on_tried(void *owner, struct buf *reply) {
     struct waiter *w = owner;
     struct slice text = buf_slice(reply);
+    if (text.ptr[0] != '-') request_forget_name(w->whole); /* the next try is another request */
     if (is_null(text) && has_ended(w)) {
         finish_unserved(w);
     } else if (is_null(text)) {

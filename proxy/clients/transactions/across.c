@@ -1,5 +1,6 @@
 /* Each attempt parses the request anew and asks the current map for the coordinator. A request is repeated
- * only if the server has said that it did not run, or if none of its bytes were sent.
+ * only if the server has said that it did not run, also in an inquiry (ordering/recovery.h), or if none of
+ * its bytes were sent.
  *
  * The coordinator tracks no keys for a caching client. So the proxy first reads each key with EXISTS on the
  * client's tracking connections: from then on the key's owner reports every change. */
@@ -192,7 +193,9 @@ static struct upstream *choose_coordinator(struct across *a) {
 
 /* --- ending and repeating --- */
 
+/* After an error, `whole` takes the name: an attempt whose reply was lost may yet come back. */
 static void finish(struct across *a, struct buf *reply) {
+    if (reply->len && reply->ptr[0] == '-') request_copy_name(a->request.whole, a->named);
     a->request.done(a->request.owner, reply);
     buf_deinit(&a->text);
     request_free(a->clients->thread, a->named);
@@ -217,39 +220,32 @@ static void end_early(struct across *a) {
 
 static void attempt(struct across *a);
 
-static int64_t last_down_us(const struct upstream *u) {
-    return u == NULL ? -1 : outage_affects(u) ? INT64_MAX : u->slow_us;
-}
-
 static void check_shard(void *across, const struct command_spec *spec, struct slice key) {
     struct across *a = across;
     const struct upstream *u = servers_owner(a->clients->servers, place_of(a, spec, key));
-    if (last_down_us(u) > last_down_us(a->down)) a->down = u;
+    if (outage_affects(u)) a->down = u;
 }
 
-/* The primary that it waits for: one that is down, or else the one that has come back last. May be NULL. */
+/* A primary of its keys that is down, or NULL. */
 static const struct upstream *down_shard(struct across *a) {
     a->down = NULL;
     if (client_of(a)) each_key(a, check_shard);
     return a->down;
 }
 
-static bool needs_down_shard(struct across *a) {
-    return a->clients->thread->conf->set_timeout_ms == 0 && outage_affects(down_shard(a));
-}
-
 /* An extended wait makes no attempt while a shard is down, because each would lock the keys of the others. */
 static void on_retry_due(struct thread *t, struct retry *retry) {
     struct across *a = LIST_OWNER(retry, struct across, retry);
     struct client *c = client_of(a);
-    int64_t since_us = a->begun_us + a->extra_us;
+    int64_t since_us = outage_any_start_us(a->clients->servers, a->begun_us + a->extra_us);
+    if (exec_errors_has(&a->error, ERROR_LOCKED)) outage_note(c);
     enum outage_verdict verdict = OUTAGE_FAILS;
     if (c && !t->closing && across_is_possible(c))
-        verdict = outage_judge(t, c->first, buf_slice(&a->text), down_shard(a), &since_us);
+        verdict = outage_judge(t, a->request.whole, buf_slice(&a->text), down_shard(a), &since_us);
     a->begun_us = since_us - a->extra_us;
     if (verdict == OUTAGE_FAILS) {
         finish(a, &a->error);
-    } else if (verdict == OUTAGE_EXTENDS && outage_affects(a->down)) {
+    } else if (verdict == OUTAGE_EXTENDS && a->down) {
         retry_after(t, retry, a->tries++, on_retry_due);
     } else {
         t->stats.across_retries++;
@@ -257,8 +253,13 @@ static void on_retry_due(struct thread *t, struct retry *retry) {
     }
 }
 
+/* Joined requests that have a name stay together, because a receipt of that name would be for all. */
+static bool may_be_separated(const struct across *a) {
+    return a->request.may_have_run && a->named->name == NULL;
+}
+
 static void retry_later(struct across *a) {
-    if (a->request.may_have_run)
+    if (may_be_separated(a))
         end_early(a);
     else
         retry_after(a->clients->thread, &a->retry, a->tries++, on_retry_due);
@@ -306,8 +307,7 @@ static bool is_passing_error(const struct across *a, const struct request *r) {
     if (r->flags & REQUEST_FAILED && request_has_error(r, ERROR_MAY_HAVE_RUN))
         return !a->may_write && a->tries == 0;
     if (exec_errors_has(&r->reply, ERROR_TRYAGAIN))
-        return outage_awaits_any(client_of(a), buf_slice(&a->text)) || client_of(a)->waiter ||
-               (a->is_script && a->clients->thread->conf->set_timeout_ms == 0) ||
+        return outage_may_hold_locks(a->clients->servers) || client_of(a)->waiter ||
                io_now_us(a->clients->thread->io) - a->begun_us < TRYAGAIN_US;
     return exec_errors_has(&r->reply, ERROR_READONLY) || (exec_errors_has(&r->reply, ERROR_CLUSTERDOWN) &&
                                                           !exec_errors_has(&r->reply, ERROR_SLOT_UNSERVED));
@@ -346,13 +346,14 @@ static void on_reply(struct request *r) {
     explain_unknown_command(a, &r->reply);
     struct backend *b = a->backend;
     a->backend = NULL;
+    if (a->has_inquired) request_copy_name(a->named, r);
     if (a->has_inquired) a->begun_us = io_now_us(a->clients->thread->io);
     a->has_inquired = false;
     if (b) b->pushed = NULL;
     if (b) b->caller = client_of(a);
     if (b) backend_give_back(b);
     if (r->may_have_run && client_of(a)) client_of(a)->first->may_have_run = true;
-    if (a->request.may_have_run && r->reply.ptr[0] == '-') {
+    if (may_be_separated(a) && r->reply.ptr[0] == '-') {
         end_joined(a, r);
     } else if (likely(r->reply.ptr[0] != '-') || r->may_have_run || client_of(a) == NULL ||
                a->clients->thread->closing) {
@@ -366,7 +367,7 @@ static void on_reply(struct request *r) {
     } else if (a->is_apart && exec_errors_has(&r->reply, ERROR_TOO_LARGE_TO_CROSS)) {
         set_error(a, buf_slice(&r->reply));
         await_colocation(a->clients->thread, &a->retry);
-    } else if (exec_errors_has(&r->reply, ERROR_TRYAGAIN) && needs_down_shard(a)) {
+    } else if (exec_errors_has(&r->reply, ERROR_TRYAGAIN) && down_shard(a)) {
         /* The holder of the lock probably waits for that shard too. */
         set_error(a, SLICE("-CLUSTERDOWN a shard of these keys is down. Nothing was executed\r\n"));
         retry_later(a);
@@ -413,9 +414,7 @@ static void on_broken(struct backend *b) {
 
 static bool part_lost(struct backend *b, struct request *r) {
     struct across *a = r->owner;
-    const struct client *c = client_of(a);
-    a->has_inquired = c && recovery_take_part(b, r, c->first, a->request.may_have_run ? NULL : a->named,
-                                              buf_slice(&a->text));
+    a->has_inquired = recovery_take_part(b, r, a->request.whole, a->named, buf_slice(&a->text));
     return a->has_inquired;
 }
 
@@ -572,6 +571,9 @@ static void on_run_done(void *owner, struct buf *reply) {
 void across_run(struct request *whole, struct slice text) {
     struct run *run = mem_alloc(sizeof(*run));
     *run = (struct run){request_whole(whole)->client->thread, whole};
-    across_start(&(struct across_request){
-        .whole = request_whole(whole), .named = whole, .text = text, .done = on_run_done, .owner = run});
+    across_start(&(struct across_request){.whole = whole->whole ? whole->whole : whole,
+                                          .named = whole,
+                                          .text = text,
+                                          .done = on_run_done,
+                                          .owner = run});
 }

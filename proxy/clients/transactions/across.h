@@ -18,7 +18,7 @@
 struct watches;
 
 struct across_request {
-    const struct request *whole;   /* borrowed until `done`; it has a client, and is first in its queue */
+    struct request *whole;         /* borrowed until `done`; it has a client, and is first in its queue */
     const struct request *named;   /* may have the name of an earlier attempt; NULL: `whole` may */
     struct slice text;             /* copied; one command, or the queued commands of a transaction */
     bool is_multi;                 /* MULTI and EXEC are sent around `text` */
@@ -27,8 +27,8 @@ struct across_request {
     const struct watches *watches; /* borrowed until `done`; NULL: none */
     bool is_of_batch;              /* it runs as `as`, since its client has gone on to other commands */
     struct credentials *as;        /* borrowed until `done` */
-    /* Not NULL: `text` is several requests (batch.h), and gets one attempt. This is set if an error leaves
-     * open whether they have run. */
+    /* Not NULL: `text` is several requests (batch.h), and gets one attempt unless a reply was lost. This is
+     * set if an error leaves open whether they have run. */
     bool *may_have_run;
     /* Called once, never from within across_start. It may take the contents of `reply`. */
     void (*done)(void *owner, struct buf *reply);

@@ -181,9 +181,11 @@ static void on_joined_done(void *batch, struct buf *reply) {
     struct resp_token head;
     if (resp_token_next(&at, end, &head) && head.type == '*') {
         share_out(b, (struct slice){at, (size_t)(end - at)});
-    } else if (b->may_have_run) {
-        for (; b->sent; b->sent--)
+    } else if (b->may_have_run || b->first->whole->name) {
+        for (; b->sent; b->sent--) {
+            if (b->sent > 1) request_copy_name(b->first->next->whole, b->first->whole);
             fail_first(b, buf_slice(reply));
+        }
     } else {
         b->singles = b->sent;
     }

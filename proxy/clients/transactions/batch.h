@@ -8,7 +8,7 @@
  * they would otherwise have to wait for the transaction before them, and delay the next.
  *
  * If the joined transaction is refused, nothing of it has run. Its requests then go one by one, and each gets
- * its own outcome. If the outcome is unknown, all get that error.
+ * its own outcome. If its reply is lost, it is recovered or repeated as one request, or all get the error.
  *
  * While a client has a batch, all its unanswered requests are in it. Any other command waits for its end, so
  * the client's database, protocol and user stay the same. */
