@@ -165,15 +165,18 @@ inline bool numbered_before(struct exec *x, struct session *s, const struct comm
 
 /* A pop may wait for longer than the horizon is old, so the successors must know its sender. A coordinator
  * writes its receipts itself. */
-static __attribute__((noinline)) void after_waiting_began(struct exec *x, struct session *s) {
+static __attribute__((noinline)) void after_waiting_began(struct exec *x, const struct call *call) {
+    struct session *s = call->session;
     const struct numbering *n = s->numbering;
     if (!n->may_write || session_is_held(s) || s->flags & SESSION_HALTED || x->keyspace->follows) return;
     struct receipt_name name = numbered_name(n);
     struct receipt_sender *sender = receipt_sender_get(x->receipts, name.sender);
+    bool flushes = call->spec->id == CMD_FLUSHALL || call->spec->id == CMD_FLUSHDB;
     if (s->wait->kind == WAIT_FOR_KEY && !sender->is_data)
         receipt_table_mention(x->receipts, sender);
     else if (s->wait->kind > WAIT_FOR_SERVERS && changes_of(x->keyspace) != n->changes_before)
-        receipt_table_add(x->receipts, sender, name.number, RECEIPT_NO_REPLY, SLICE(""));
+        receipt_table_add(x->receipts, sender, name.number, flushes ? RECEIPT_REPLY : RECEIPT_NO_REPLY,
+                          slice_of(flushes ? "+OK\r\n" : ""));
 }
 
 static inline void after_reply(struct exec *x, const struct call *call) {
@@ -207,7 +210,7 @@ inline void numbered_after(struct exec *x, const struct call *call) {
     struct session *s = call->session;
     struct numbering *n = s->numbering;
     if (unlikely(s->flags & (SESSION_BLOCKED | SESSION_HALTED)))
-        after_waiting_began(x, s);
+        after_waiting_began(x, call);
     else if (likely(!(s->flags & SESSION_MULTI)))
         after_reply(x, call);
     if (unlikely(n->hashes.len != 0)) buf_recycle(&n->hashes);

@@ -23,6 +23,7 @@
 #include "common/timeseries/latest.h"
 #include "proxy/commands/fanout/pool_series.h"
 #include "proxy/ordering/halts.h"
+#include "proxy/ordering/outage.h"
 
 #define SLOTS_DIFFER                                                                                         \
     SLICE("-TRYAGAIN the servers and the proxy disagree about the owners of some slots, so the command did " \
@@ -140,10 +141,10 @@ static void repeat(struct attempt *a) {
     retry_after(a->thread, &a->retry, 0, resume);
 }
 
-/* Gives up when rounds have failed for request-timeout. */
+/* Gives up when rounds have failed for request-timeout, not counting failovers. */
 static void repeat_or_fail(struct attempt *a, struct slice error, int64_t since_us) {
     if (a->tries == 0) a->failing_us = since_us;
-    if (retry_is_over(a->thread, a->failing_us))
+    if (retry_is_over(a->thread, outage_any_start_us(a->thread->members[CREW_SERVERS], a->failing_us)))
         finish(a, error);
     else
         retry_after(a->thread, &a->retry, a->tries++, resume);

@@ -8,6 +8,7 @@
 #include "proxy/clients/private.h"
 #include "proxy/commands/fanout/copy_request.h"
 #include "proxy/commands/fanout/gather_int.h"
+#include "proxy/commands/fanout/shard_wait.h"
 #include "proxy/ordering/redirect.h"
 #include "proxy/ordering/scripts.h"
 #include "proxy/servers/tracking/tracking_conns.h"
@@ -95,8 +96,15 @@ static void part_writes(struct request *r, uint64_t bit) {
     if (g->whole->client) g->whole->client->wrote |= bit;
 }
 
-static const struct request_ops part_ops = {redirect_refused, redirect_lost, part_writes,
-                                            redirect_probe_done};
+static bool part_refused(struct backend *b, struct request *r) {
+    return shard_wait_applies(r) ? shard_wait_refused(b, r) : redirect_refused(b, r);
+}
+
+static bool part_lost(struct backend *b, struct request *r) {
+    return shard_wait_applies(r) ? shard_wait_lost(b, r) : redirect_lost(b, r);
+}
+
+static const struct request_ops part_ops = {part_refused, part_lost, part_writes, redirect_probe_done};
 
 struct request *gather_part(struct gather *g, unsigned index, uint32_t place) {
     struct request *r = request_new(g->clients->thread, g->whole->spec, part_done, g);
@@ -205,7 +213,9 @@ static void ask_all(struct client *c, const struct command_spec *spec, struct re
     TOPOLOGY_FOR(shard, s->map) {
         if (!all && servers_left_out(s, shard)) continue;
         struct request *r = gather_part(g, part++, REQUEST_NO_PLACE);
-        struct backend *b = part_backend(c, r, servers_upstream(s, shard));
+        struct upstream *u = servers_upstream(s, shard);
+        if (upstream_is_down(u) && shard_wait_unsent(u, r, text, false, client_credentials(c))) continue;
+        struct backend *b = part_backend(c, r, u);
         if (b) backend_send(b, r, text.ptr, text.len);
     }
     t->stats.everywhere++;
@@ -318,7 +328,9 @@ static void send_in_round(struct gather *g, unsigned index, struct upstream *u, 
     r->fails_at_halt = round->fails_at_halt;
     if (g->round && index < 2 * g->part_count) r->done = send_next_apart;
     if (b == NULL) {
-        part_refuse(g->clients->thread, r, u);
+        const struct client *c = round->as_proxy ? NULL : g->whole->client;
+        if (!u || !shard_wait_unsent(u, r, text, round->is_private, c ? client_credentials(c) : NULL))
+            part_refuse(g->clients->thread, r, u);
         return;
     }
     bool is_no_use = round->is_private && index < g->part_count && r->spec->route_kind == ROUTE_KIND_SERIES &&

@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/slots/slot_digest.h"
 #include "proxy/clients/deferred.h"
+#include "proxy/ordering/outage.h"
 #include "proxy/servers/backend.h"
 
 #define SLOTS_DIFFER       SLICE("-TRYAGAIN the servers and the proxy disagree about the owners of some slots\r\n")
@@ -94,7 +95,8 @@ void search_job_renew(struct search_job *job) {
 }
 
 void search_job_repeat(struct search_job *job, struct slice error) {
-    if (retry_is_over(job->thread, job->begun_us + job->worked_us)) {
+    struct servers *s = job->thread->members[CREW_SERVERS];
+    if (retry_is_over(job->thread, outage_any_start_us(s, job->begun_us + job->worked_us))) {
         search_job_reply(job, error);
         return;
     }

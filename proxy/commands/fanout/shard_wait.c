@@ -1,0 +1,119 @@
+/* A part is resent only while its request runs alone, so its client's database and protocol still apply. */
+#include "proxy/commands/fanout/shard_wait.h"
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "proxy/clients/private.h"
+#include "proxy/core/credentials.h"
+#include "proxy/ordering/detour.h"
+#include "proxy/ordering/outage.h"
+#include "proxy/ordering/recovery.h"
+#include "proxy/servers/tracking/tracking_conns.h"
+
+struct shard_wait {
+    struct retry retry;
+    struct request *part;   /* keeps REQUEST_SENT, so that it is not freed */
+    struct credentials *as; /* held */
+    struct buf text;
+    unsigned tries;
+    bool is_private;
+    char shard[TOPOLOGY_TEXT_MAX + 1];
+};
+
+bool shard_wait_applies(const struct request *part) {
+    if (part->place != REQUEST_NO_PLACE || part->ops == NULL) return false;
+    const struct client *c = part->whole->client;
+    unsigned id = part->spec->id;
+    return c && topology_is_deployment(c->servers->map) &&
+           (part->spec->flags & COMMAND_WRITE || id == CMD_SCRIPT_LOAD || id == CMD_SCRIPT_FLUSH);
+}
+
+static struct shard_wait *create(const struct upstream *u, struct request *part, bool is_private,
+                                 struct credentials *as) {
+    struct shard_wait *w = mem_alloc(sizeof(*w));
+    *w = (struct shard_wait){.part = part, .as = credentials_hold(as), .is_private = is_private};
+    memcpy(w->shard, u->shard, sizeof(w->shard));
+    part->flags |= REQUEST_SENT;
+    if (part->moved_us == 0) part->moved_us = io_now_us(u->thread->io);
+    if (!(part->whole->flags & REQUEST_RUNS_ALONE)) detour_begin(part->whole);
+    return w;
+}
+
+static void destroy(struct shard_wait *w) {
+    credentials_return(&w->as);
+    buf_deinit(&w->text);
+    mem_free_sized(w, sizeof(*w));
+}
+
+static void resend(struct thread *t, struct retry *retry) {
+    struct shard_wait *w = LIST_OWNER(retry, struct shard_wait, retry);
+    struct servers *s = t->members[CREW_SERVERS];
+    struct request *r = w->part;
+    if (r->whole->client && !(r->whole->flags & REQUEST_RUNS_ALONE) && !t->closing) {
+        detour_wait(r->whole, retry, resend);
+        return;
+    }
+    uint16_t shard = t->closing ? TOPOLOGY_NONE : topology_shard_named(s->map, slice_of(w->shard));
+    struct upstream *u = shard == TOPOLOGY_NONE ? NULL : servers_upstream(s, shard);
+    bool goes_on = u && outage_judge(t, r->whole, buf_slice(&w->text), u, &r->moved_us) != OUTAGE_FAILS;
+    struct client *c = goes_on ? r->whole->client : NULL;
+    struct backend *b = c == NULL ? NULL
+                        : w->is_private
+                            ? private_open_as(c, u, w->as)
+                            : backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, w->as);
+    if (b) {
+        backend_send(b, r, w->text.ptr, w->text.len);
+    } else if (c && !u->busy_conn) {
+        retry_after(t, retry, w->tries++, resend);
+        return;
+    } else {
+        char text[UPSTREAM_REFUSAL_MAX];
+        request_copy_name(r->whole, r);
+        request_fail(t, r, "%s", upstream_refusal(u, text));
+        request_let_go(t, r);
+    }
+    destroy(w);
+}
+
+bool shard_wait_unsent(const struct upstream *u, struct request *part, struct slice text, bool is_private,
+                       struct credentials *as) {
+    if (!shard_wait_applies(part) || u->busy_conn || u->thread->closing) return false;
+    struct shard_wait *w = create(u, part, is_private, as);
+    buf_append_slice(&w->text, text);
+    retry_after(u->thread, &w->retry, 0, resend);
+    return true;
+}
+
+static void on_recovered(struct thread *t, struct request *part, bool may_resend, void *wait) {
+    struct shard_wait *w = wait;
+    if (may_resend) {
+        part->moved_us = io_now_us(t->io);
+        resend(t, &w->retry);
+        return;
+    }
+    request_answer(t, part);
+    request_let_go(t, part);
+    destroy(w);
+}
+
+static bool take(struct backend *b, struct request *part, bool may_have_run) {
+    if (b->upstream->thread->closing || (may_have_run && !recovery_is_possible(b, part))) return false;
+    struct shard_wait *w = create(b->upstream, part, backend_is_private(b), b->credentials);
+    backend_read_back(b, part, &w->text);
+    if (may_have_run) {
+        recovery_begin(b, &(struct recovery){part, part->whole, buf_slice(&w->text), 0, on_recovered, w});
+        return true;
+    }
+    buf_clear(&part->reply);
+    retry_after(b->upstream->thread, &w->retry, UINT8_MAX, resend);
+    return true;
+}
+
+bool shard_wait_refused(struct backend *b, struct request *part) {
+    if (request_has_error(part, ERROR_UNCONFIRMED)) return take(b, part, true);
+    return (request_has_error(part, ERROR_READONLY) || request_has_error(part, ERROR_DEMOTED)) &&
+           take(b, part, false);
+}
+
+bool shard_wait_lost(struct backend *b, struct request *part) {
+    return take(b, part, part->name || part->text_at < b->out.given);
+}
