@@ -317,9 +317,10 @@ void tail_note_lost_downlink(struct pubsub *ps) {
 /* --- publishing --- */
 
 /* Returns how often the running request has published this before. Most requests publish once. */
-static uint64_t count_equal_messages(struct tail *t, uint64_t request, uint64_t hash) {
-    if (request != t->request) {
-        t->request = request;
+static uint64_t count_equal_messages(struct tail *t, const struct session *s, uint64_t hash) {
+    if (s->id != t->session_id || s->numbering->number != t->request) {
+        t->session_id = s->id;
+        t->request = s->numbering->number;
         t->first_hash = hash;
         if (t->later_hashes.count) map_deinit(&t->later_hashes);
         return 0;
@@ -338,7 +339,7 @@ uint64_t tail_identify(struct pubsub *ps, struct slice channel, struct slice tex
     uint64_t request = XXH3_64bits_withSeed(&(uint64_t){htole64(name.number)}, sizeof(uint64_t), name.sender);
     uint64_t hash =
         XXH3_64bits_withSeed(text.ptr, text.len, XXH3_64bits_withSeed(channel.ptr, channel.len, request));
-    return (hash + 2 * count_equal_messages(&ps->tail, request, hash)) | 1;
+    return (hash + 2 * count_equal_messages(&ps->tail, s, hash)) | 1;
 }
 
 static void put_message(struct pubsub *ps, struct publication *p) {

@@ -53,7 +53,7 @@ struct tail {
     struct buf relayed_ids; /* for the next record */
 
     /* The latest request that has published, and the hashes of its messages; the map has their counts. */
-    uint64_t request, first_hash;
+    uint64_t session_id, request, first_hash;
     struct map later_hashes;
 
     uint64_t wait_base, awaited; /* a position on the line of messages is the base plus a stream offset */

@@ -267,7 +267,7 @@ def test_with_acks_every_message_arrives_once_through_failures(sandbox, how):
     deployment, far = start(sandbox, {"one": 3, "two": 3})
     for group in deployment.groups:
         deployment.set_acks(1, group)
-        deployment.set_down_after(1000, group)
+        deployment.set_down_after(500, group)
     deployment.proxy.run("FUNCTION", "LOAD", LIBRARY)
     for verb in SUBSCRIBERS:
         deployment.proxy.run("SCRIPT", "LOAD", BODY % verb)
