@@ -279,7 +279,7 @@ def test_with_acks_every_message_arrives_once_through_failures(sandbox, how):
             getattr(old, how)()
             deployment.wait_for_failover(old)
             traffic()
-            old.resume() if how == "pause" else old.start()
+            (old.resume if how == "pause" else old.start)()
             deployment.wait_until_healthy()
             traffic()
             for stream in streams:
