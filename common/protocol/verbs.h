@@ -13,6 +13,8 @@
  * may have changed its keys. */
 #define VERB_ABSENT        "ABSENT"
 #define VERB_ABSENT_PASSED VERB_ABSENT " passed"
+/* Before the numbers of VERB_REPEAT: a server that would give that second reply must not run the request. */
+#define VERB_REPEAT_PRECEDES_WRITE "unpassed "
 
 /* The argument of VERB_HALT from a proxy that resends a whole pipeline in order, and accepts postponed
  * replies. 0.3.0 keeps only the order of each slot. */

@@ -52,6 +52,7 @@ enum request_flags {
 struct request_name {
     uint64_t sender, number; /* of its first attempt */
     int64_t first_sent_us;   /* by io_elapsed_us */
+    bool precedes_write;     /* a later request of its client may write its keys */
     /* Of the latest attempt that was sent: */
     uint64_t connection;   /* the sender that must be fenced, or 0 */
     uint64_t absent_epoch; /* in which its shard has said that it has not run */

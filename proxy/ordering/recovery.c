@@ -83,7 +83,8 @@ static void on_answer(struct request *answer) {
     struct inquiry *q = answer->owner;
     struct request *r = q->of.request;
     struct slice reply = buf_slice(&answer->reply);
-    bool was_passed = slice_eq(reply, SLICE("+" VERB_ABSENT_PASSED "\r\n")) && recovery_may_be_passed(r);
+    r->name->precedes_write = recovery_may_be_passed(r);
+    bool was_passed = slice_eq(reply, SLICE("+" VERB_ABSENT_PASSED "\r\n")) && r->name->precedes_write;
     if (reply.ptr[0] == '$') {
         take_reply(q, resp_first_token(reply).text);
     } else if (verb_is_answered(VERB_OUTCOME, reply) && !was_passed && r->losses < REQUEST_LOSSES_MAX) {

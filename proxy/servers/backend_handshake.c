@@ -205,7 +205,8 @@ static void tell_name(struct backend *b, struct request *r) {
     verb->place = r->place;
     b->has_repeat = true;
     b->has_refused_repeat |= !may_repeat_at(b, r->name);
-    send_verb(b, verb, VERB_REPEAT, "%" PRIu64 " %" PRIu64 " %" PRId64, r->name->sender, r->name->number,
+    send_verb(b, verb, VERB_REPEAT, "%s%" PRIu64 " %" PRIu64 " %" PRId64,
+              r->name->precedes_write ? VERB_REPEAT_PRECEDES_WRITE : "", r->name->sender, r->name->number,
               request_name_age_ms(t, r->name));
 }
 

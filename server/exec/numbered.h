@@ -26,6 +26,7 @@ struct numbering {
         uint64_t at; /* the request with this number is a further attempt of that one: */
         struct receipt_name name;
         int64_t age_ms, told_ms; /* how old that was, and when */
+        bool precedes_write;     /* its client has sent a later write that may change its keys */
     } repeat;
     /* Positions in all its output: */
     uint64_t collected; /* what the connection has taken from the session's writer */

@@ -1,6 +1,7 @@
 /* See inquiries.h. */
 #include "server/coordination/receipts/inquiries.h"
 #include "common/base/num.h"
+#include "common/base/split.h"
 #include "common/protocol/verbs.h"
 #include "server/exec/numbered.h"
 
@@ -50,7 +51,10 @@ static bool take_received(struct inquiries *q, struct call *call) {
 static bool take_repeat(struct call *call) {
     struct numbering *n = call->session->numbering;
     uint64_t numbers[3];
-    if (n == NULL || !parse_numbers(call->argv[3], numbers, 3)) return false;
+    struct slice text = call->argv[3];
+    if (n == NULL) return false;
+    n->repeat.precedes_write = slice_take_prefix(&text, VERB_REPEAT_PRECEDES_WRITE);
+    if (!parse_numbers(text, numbers, 3)) return false;
     n->repeat.at = n->number + 1;
     n->repeat.name = (struct receipt_name){numbers[0], numbers[1]};
     n->repeat.age_ms = (int64_t)numbers[2];
@@ -82,7 +86,9 @@ static struct exec_verdict admit_repeat(void *inquiries, struct call *call) {
     if (n->repeat.at != n->number) return EXEC_PASS;
     struct receipt_name name = n->repeat.name;
     int64_t age_ms = n->repeat.age_ms + (call->now_ms - n->repeat.told_ms);
-    if (receipt_find(receipt_sender_find(t, name.sender), name.number) == NULL &&
+    const struct receipt_sender *sender = receipt_sender_find(t, name.sender);
+    bool was_passed = n->repeat.precedes_write && sender && name.number <= sender->passed;
+    if (receipt_find(sender, name.number) == NULL && !was_passed &&
         (call->flags & CALL_AGAIN || receipt_table_is_complete_for(t, name.sender, name.number, age_ms)))
         return EXEC_PASS;
     return exec_refusal("UNCONFIRMED An earlier attempt of this request may have run");
