@@ -29,9 +29,15 @@
 
 /* --- offers: verbs that requests do not wait for, because the connection also works without them --- */
 
+/* The answer to a verb between requests waits with their replies, and may become UNCONFIRMED with them. */
+static bool is_accepted(const struct backend *b, enum verb verb, struct slice reply) {
+    return verb_is_answered(verb, reply) ||
+           (b->understands[VERB_SENDER] && resp_is_error(reply, ERROR_UNCONFIRMED));
+}
+
 static void on_offer_answered(struct request *r) {
     struct backend *b = r->owner;
-    b->understands[r->part] = verb_is_answered(r->part, buf_slice(&r->reply));
+    b->understands[r->part] = is_accepted(b, r->part, buf_slice(&r->reply));
     if (!(r->flags & REQUEST_FAILED) && r->reply.len && r->reply.ptr[0] == '-')
         b->upstream->errors--; /* a refusal, as from Redis, is no fault */
     if (r->part == VERB_WATCHER && b->understands[VERB_WATCHER])
@@ -99,7 +105,7 @@ static void on_share_told(struct request *r) {
     char title[UPSTREAM_TITLE_MAX];
     struct slice reply = buf_slice(&r->reply);
     if (r->flags & REQUEST_FAILED) return;
-    b->ignores_share = !verb_is_answered(VERB_ONLY_SHARD, reply); /* all three have one answer */
+    b->ignores_share = !is_accepted(b, VERB_ONLY_SHARD, reply); /* all three have one answer */
     if (b->greetings && refuses_scripts(b)) refuse_queued_scripts(b);
     if (u->share_warned || !b->ignores_share) return;
     bool denied = resp_is_error(reply, ERROR_NOPERM);
