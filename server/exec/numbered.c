@@ -1,5 +1,6 @@
-/* See numbered.h. A request gets a receipt if it has changed something, or if it is a further attempt. Any
- * other is only noted among the unsent reads. */
+/* See numbered.h. A request gets a receipt if it has changed something, or if it is a further attempt. So
+ * does a write that changed nothing, if its reply is small. Any other is only noted among the unsent reads.
+ */
 #include "server/exec/numbered.h"
 #include "common/base/mem.h"
 #include "common/commands/keys.h"
@@ -76,19 +77,25 @@ static __attribute__((noinline)) bool asks_for_resend(struct slice reply) {
     return false;
 }
 
+static inline bool is_final(struct slice reply) {
+    return likely(reply.ptr[0] != '-') || !asks_for_resend(reply);
+}
+
+/* Borrowed until the next call. */
+static inline struct slice read_output(struct exec *x, struct session *s, uint64_t start, size_t len) {
+    uint64_t last_chunk = s->numbering->collected + s->reply.sealed_bytes;
+    if (unlikely(start < last_chunk)) return copy_output(x, s, start, len);
+    return (struct slice){s->reply.last->bytes + (start - last_chunk), len};
+}
+
 static inline void keep(struct exec *x, struct session *s, struct receipt_sender *sender, uint64_t number,
                         uint64_t start, size_t len) {
-    const struct resp_writer *w = &s->reply;
-    if (unlikely(len > RECEIPT_BYTES_MAX || w->discards)) {
+    if (unlikely(len > RECEIPT_BYTES_MAX || s->reply.discards)) {
         receipt_table_add(x->receipts, sender, number, RECEIPT_NO_REPLY, SLICE(""));
         return;
     }
-    uint64_t last_chunk = s->numbering->collected + w->sealed_bytes;
-    struct slice reply = likely(start >= last_chunk)
-                             ? (struct slice){w->last->bytes + (start - last_chunk), len}
-                             : copy_output(x, s, start, len);
-    if (likely(reply.ptr[0] != '-') || !asks_for_resend(reply))
-        receipt_table_add(x->receipts, sender, number, RECEIPT_REPLY, reply);
+    struct slice reply = read_output(x, s, start, len);
+    if (is_final(reply)) receipt_table_add(x->receipts, sender, number, RECEIPT_REPLY, reply);
 }
 
 /* --- keys --- */
@@ -198,6 +205,9 @@ static inline void after_reply(struct exec *x, const struct call *call) {
                  n->reply_start, len);
     } else if (has_changed) {
         keep(x, s, n->sender, n->number, n->reply_start, len);
+    } else if (n->may_write && count && len <= RECEIPT_SMALL_BYTES && !s->reply.discards) {
+        struct slice reply = read_output(x, s, n->reply_start, len);
+        if (is_final(reply)) receipt_table_note(x->receipts, n->sender, n->number, reply);
     } else {
         for (size_t i = 0; i < count; i++) {
             if (unlikely(unsent_reads_are_full(&n->reads))) unsent_reads_grow(&n->reads, sent_position(s));

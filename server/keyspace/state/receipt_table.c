@@ -235,10 +235,25 @@ static inline void limit_contents(enum receipt_kind *kind, struct slice *content
     if (unlikely(*kind == RECEIPT_NO_REPLY)) contents->len = 0;
 }
 
+void receipt_table_note(struct receipt_table *t, struct receipt_sender *s, uint64_t number,
+                        struct slice reply) {
+    if (unlikely(t->bytes > TABLE_BYTES_MAX)) return;
+    if (s->first_noted == 0) s->first_noted = number;
+    store(t, s, number, RECEIPT_REPLY, reply);
+}
+
+static void put_noted(struct receipt_table *t, struct receipt_sender *s) {
+    for (const struct receipt_entry *e = s->entries + position_of(s, s->first_noted);
+         e < s->entries + s->count; e++)
+        put_entry(&t->message, e->number - t->base, e->kind, receipt_contents(e));
+    s->first_noted = 0;
+}
+
 void receipt_table_add(struct receipt_table *t, struct receipt_sender *s, uint64_t number,
                        enum receipt_kind kind, struct slice contents) {
     if (unlikely(number <= s->received)) return;
     if (t->writing != s) receipt_table_mention(t, s);
+    if (s->first_noted && s->entries) put_noted(t, s);
     limit_contents(&kind, &contents);
     put_entry(&t->message, number - t->base, (char)kind, contents);
     store(t, s, number, (char)kind, contents);

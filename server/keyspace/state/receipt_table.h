@@ -12,6 +12,8 @@
 #include "common/protocol/verbs.h"
 #include "server/keyspace/state/registry.h"
 
+#define RECEIPT_SMALL_BYTES 16
+
 struct io;
 struct session;
 
@@ -26,7 +28,7 @@ struct receipt_entry {
     uint32_t len;
     char kind; /* enum receipt_kind */
     union {
-        char small[16];
+        char small[RECEIPT_SMALL_BYTES];
         char *large; /* owned */
     };
 };
@@ -36,6 +38,7 @@ struct receipt_sender {
     uint64_t received; /* the proxy has the replies up to this number, so their receipts are gone */
     /* A request up to this number may have changed nothing, and then been passed by a write of its key. */
     uint64_t passed;
+    uint64_t first_noted;    /* the receipts from this number on may not be journaled yet; 0: all are */
     int64_t horizon_ms;      /* the table's, when this server first heard of the sender */
     bool is_fenced;          /* its connection may write no more */
     bool is_data;            /* replicas and files know of it */
@@ -79,6 +82,10 @@ struct receipt_sender *receipt_sender_get(struct receipt_table *t, uint64_t id);
 void receipt_sender_set_session(struct receipt_table *t, struct receipt_sender *s, struct session *session);
 void receipt_sender_release(struct receipt_table *t, struct receipt_sender *s, uint64_t received);
 
+/* Adds a receipt that needs no record until its sender's next one, because its request has changed nothing.
+ */
+void receipt_table_note(struct receipt_table *t, struct receipt_sender *s, uint64_t number,
+                        struct slice reply);
 /* These change the table, and add to the next message. */
 void receipt_table_add(struct receipt_table *t, struct receipt_sender *s, uint64_t number,
                        enum receipt_kind kind, struct slice contents);
