@@ -349,7 +349,8 @@ void guard_put_number(struct resp_writer *w, const char *name, uint64_t value) {
 
 static void write_status(const struct guard *g, struct resp_writer *w) {
     const struct repl *r = g->parts.repl;
-    resp_map(w, 22);
+    bool is_loading = guard_state_is_loading(g->state);
+    resp_map(w, 21 + is_loading);
     resp_pair_cstr(w, "member-id", g->store.now.member);
     resp_pair_cstr(w, "group", g->group ? g->group->name : "");
     guard_put_number(w, "dropped",
@@ -374,7 +375,7 @@ static void write_status(const struct guard *g, struct resp_writer *w) {
     guard_put_number(w, "turn-ms", 0); /* this command would not run during a long turn; BEAT reports those */
     guard_put_number(w, "finds-scripts", cluster_enabled(g->parts.cluster)); /* at the other shards */
     guard_put_number(w, "receipts", receipts_are_possible(g->parts.exec));
-    guard_put_number(w, "loading", guard_state_is_loading(g->state));
+    if (is_loading) guard_put_number(w, "loading", 1);
     guard_put_number(w, "deltas", 1);
     guard_put_number(w, "failure-reports", 1);
 }
