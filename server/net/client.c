@@ -79,6 +79,14 @@ static void free_client(struct client *c) {
     mem_free_sized(c, sizeof(*c));
 }
 
+/* Takes over a client's socket, once the client has been told everything. */
+struct client_heir {
+    void (*taken)(void *owner, struct io_socket socket);
+    void *owner;
+    const struct client *client;
+    struct client_heir *next;
+};
+
 static struct client_heir take_heir(const struct client *c) {
     struct client_heir **at = &c->net->heirs;
     while ((*at)->client != c)

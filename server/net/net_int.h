@@ -87,14 +87,6 @@ struct gate_marks {
     struct gate_mark own[2];    /* who waits for each reply needs no more */
 };
 
-/* Who gets its socket, once it has been told everything. */
-struct client_heir {
-    void (*taken)(void *owner, struct io_socket socket);
-    void *owner;
-    const struct client *client;
-    struct client_heir *next;
-};
-
 enum client_state {
     CLIENT_EOF = 1 << 0,       /* the peer sends nothing more: served, then closed */
     CLIENT_PUSHED = 1 << 1,    /* got output from others in this turn, which may depend on the latest write */
