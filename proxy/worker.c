@@ -29,6 +29,7 @@
 #include "proxy/ordering/fresh_reads.h"
 #include "proxy/ordering/halts.h"
 #include "proxy/ordering/held.h"
+#include "proxy/ordering/old_receipts.h"
 #include "proxy/ordering/overdue.h"
 #include "proxy/ordering/probe.h"
 #include "proxy/ordering/recovery.h"
@@ -178,6 +179,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     w->servers.traffic.halted = halts_sort;
     w->servers.traffic.times_out = overdue_note;
     w->servers.traffic.collects = recovery_collects;
+    w->servers.traffic.names_request = old_receipts_name;
     w->servers.traffic.unblocks = departure_on_reply;
     if (index == 0) {
         publisher_create(&w->servers);

@@ -83,6 +83,7 @@ struct request {
     bool may_have_run : 1;  /* its error may be a script's own (servers/script_errors.h), so it is final */
     bool fails_at_halt : 1; /* its owner resends it (ordering/halts.h) */
     bool skips_heat : 1;    /* its owner counts the traffic of its slots */
+    bool begins_whole : 1;  /* the first part of a transaction */
     /* Its reply is collected, and reaches the client without these. */
     uint8_t misread_fields : ADDED_FIELD_BITS;
     struct request *next;   /* next in its client's queue */
@@ -107,8 +108,9 @@ struct request {
     struct position_wait *position_wait; /* owned; its reply waits for the position (servers/positions.h) */
     struct postponement *postponement;   /* owned; its server has postponed the reply (servers/backend.c) */
     uint32_t part;                       /* for the owner: usually the index of a part */
-    uint32_t place; /* slot or ring position of its keys (router.h), or REQUEST_NO_PLACE */
-    uint8_t losses; /* how often it was sent in vain */
+    uint32_t place;      /* slot or ring position of its keys (router.h), or REQUEST_NO_PLACE */
+    uint8_t losses;      /* how often it was sent in vain */
+    uint32_t old_sender; /* of the backend on which it last got a name of release 0.5.0, shortened */
 };
 
 /* Creates a request whose reply goes to `done`. request_release frees it. */

@@ -6,6 +6,7 @@
 #include "proxy/core/retry.h"
 #include "proxy/ordering/blocked.h"
 #include "proxy/ordering/detour.h"
+#include "proxy/ordering/old_receipts.h"
 #include "proxy/ordering/outage.h"
 #include "proxy/servers/script_errors.h"
 #include <inttypes.h>
@@ -21,7 +22,8 @@ struct inquiry {
     struct recovery of;
     struct buf error; /* the reply if the outcome stays unknown */
     int64_t since_us;
-    uint64_t epoch; /* of the shard that is being asked */
+    uint64_t epoch;                       /* of the shard that is being asked */
+    char old_name[OLD_RECEIPTS_NAME_MAX]; /* empty unless the request was sent to release 0.5.0 */
     unsigned tries;
     bool was_lost, is_across;
 };
@@ -49,6 +51,11 @@ bool recovery_collects(const struct backend *b, const struct request *r) {
 
 static void finish(struct inquiry *q, bool may_resend) {
     list_remove(&q->doubt);
+    if (q->old_name[0]) {
+        mem_free(q->of.request->name);
+        q->of.request->name = NULL;
+        q->of.request->flags &= (uint16_t)~REQUEST_NAMED;
+    }
     q->of.done(q->thread, q->of.request, may_resend, q->of.arg);
     buf_deinit(&q->error);
     mem_free_sized(q, sizeof(*q));
@@ -79,15 +86,25 @@ static void take_reply(struct inquiry *q, struct slice receipt) {
 
 static void ask(struct thread *t, struct retry *retry);
 
+/* Release 0.5.0 knows nothing of the requests behind a named one. */
+static bool has_not_run(const struct inquiry *q, struct slice reply) {
+    const struct request *r = q->of.request;
+    if (r->losses >= REQUEST_LOSSES_MAX) return false;
+    if (q->old_name[0])
+        return old_receipts_prove_absence(reply, request_name_age_ms(q->thread, r->name)) &&
+               !r->name->precedes_write;
+    return verb_is_answered(VERB_OUTCOME, reply) &&
+           !(slice_eq(reply, SLICE("+" VERB_ABSENT_PASSED "\r\n")) && r->name->precedes_write);
+}
+
 static void on_answer(struct request *answer) {
     struct inquiry *q = answer->owner;
     struct request *r = q->of.request;
     struct slice reply = buf_slice(&answer->reply);
     r->name->precedes_write = recovery_may_be_passed(r);
-    bool was_passed = slice_eq(reply, SLICE("+" VERB_ABSENT_PASSED "\r\n")) && r->name->precedes_write;
     if (reply.ptr[0] == '$') {
         take_reply(q, resp_first_token(reply).text);
-    } else if (verb_is_answered(VERB_OUTCOME, reply) && !was_passed && r->losses < REQUEST_LOSSES_MAX) {
+    } else if (has_not_run(q, reply)) {
         q->thread->stats.writes_resent++;
         r->name->absent_epoch = q->epoch;
         finish(q, true);
@@ -157,8 +174,9 @@ static void ask(struct thread *t, struct retry *retry) {
              request_name_age_ms(t, name), name->connection);
     q->epoch = s->map->shards[shard].epoch;
     u->own_requests++;
-    backend_send_words(b, request_new(t, NULL, on_answer, q), VERB_ARGV(VERB_OUTCOME, slice_of(text)),
-                       VERB_ARGC);
+    enum verb verb = q->old_name[0] ? VERB_RECEIPT : VERB_OUTCOME;
+    backend_send_words(b, request_new(t, NULL, on_answer, q),
+                       VERB_ARGV(verb, slice_of(q->old_name[0] ? q->old_name : text)), VERB_ARGC);
 }
 
 /* --- beginning --- */
@@ -169,7 +187,7 @@ static bool was_sent(const struct backend *b, const struct request *r) {
 
 bool recovery_is_possible(const struct backend *b, const struct request *r) {
     if (b->upstream->thread->closing || r->flags & REQUEST_PASSING) return false;
-    return was_sent(b, r) ? b->understands[VERB_SENDER] : r->name != NULL;
+    return was_sent(b, r) ? b->understands[VERB_SENDER] || old_receipts_cover(b, r) : r->name != NULL;
 }
 
 /* After UNCONFIRMED the request has ended, so its connection needs no fence. */
@@ -198,7 +216,10 @@ void recovery_begin(struct backend *b, const struct recovery *recovery) {
     q->since_us = counts_from_send && !recovery->timeout_at_us ? r->sent_us : io_now_us(u->thread->io);
     list_init(&q->doubt);
     if (was_sent(b, r)) give_name(b, r);
-    if (b->has_refused_repeat && !b->understands[VERB_SENDER]) r->losses = REQUEST_LOSSES_MAX;
+    if (was_sent(b, r) && !b->understands[VERB_SENDER])
+        old_receipts_format(b, r, q->old_name);
+    else if (b->has_refused_repeat && !b->understands[VERB_SENDER])
+        r->losses = REQUEST_LOSSES_MAX;
     if (q->was_lost) {
         buf_printf(&q->error, "-" BACKEND_LOST_ERROR "\r\n", u->shard, u->at, b->why_closed);
         outage_note(recovery->whole->client);

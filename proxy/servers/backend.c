@@ -88,7 +88,8 @@ static void note_write(struct backend *b, struct request *r) {
 }
 
 static inline bool needs_preparing(const struct backend *b, const struct request *r) {
-    return unlikely((r->flags & (REQUEST_NEEDS_SHARE | REQUEST_NAMED)) | b->owes_confirmation);
+    return unlikely((r->flags & (REQUEST_NEEDS_SHARE | REQUEST_NAMED)) | b->owes_confirmation |
+                    b->names_requests);
 }
 
 static void append(struct backend *b, struct request *r, uint64_t text_at) {

@@ -104,6 +104,7 @@ struct backend {
     uint64_t sender, requests;                   /* its id; the number of its latest request */
     uint64_t confirmed_requests, received_bytes; /* at the latest VERB_RECEIVED; since then */
     bool owes_confirmation;
+    bool names_requests;                 /* its server has the receipts of release 0.5.0 instead */
     bool has_repeat, has_refused_repeat; /* a named request was queued; it must not be sent here */
     struct link doubts;                  /* inquiries that need receipts of requests that it has answered */
     int64_t heard_us;                    /* when its server last sent something */

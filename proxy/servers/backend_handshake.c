@@ -180,6 +180,12 @@ static void offer_sender(struct backend *b) {
               b->requests + 1);
 }
 
+/* Requests are queued before the handshake ends, so the server's previous answer counts until then. */
+static void decide_on_names(struct backend *b) {
+    const struct upstream *u = b->upstream;
+    b->names_requests = b->sender && u->identity.keeps_receipts && !u->identity.numbers_requests;
+}
+
 /* It comes before a request, not behind the last one, which may block. */
 static void confirm_replies(struct backend *b) {
     uint64_t first = b->first ? b->first->number : b->requests + 1;
@@ -220,6 +226,7 @@ bool backend_prepare(struct backend *b, struct request *r) {
     if (b->owes_confirmation) confirm_replies(b);
     if (r->flags & REQUEST_NEEDS_SHARE && !prepare_share(b, r)) return false;
     if (r->name) tell_name(b, r);
+    if (b->names_requests) b->upstream->traffic->names_request(b, r);
     return true;
 }
 
@@ -271,6 +278,8 @@ static bool passes_identity_check(struct backend *b, struct slice reply) {
     const char *why = NULL;
     enum identity_result result = identity_check(*u->traffic->map, u, reply, &why);
     if (result == IDENTITY_PASSED) {
+        if (b->sender) u->identity.numbers_requests = b->understands[VERB_SENDER];
+        decide_on_names(b);
         upstream_note_up(u);
         return true;
     }
@@ -400,6 +409,7 @@ void backend_greet(struct backend *b) {
     b->identifies = identity_is_checked(*b->upstream->traffic->map, b->upstream);
     if (b->identifies && b->kind & BACKEND_SERVES_CLIENTS)
         offer_sender(b); /* answered before any request is sent */
+    decide_on_names(b);
     if (b->identifies) greet(b, GREETING_IDENTITY, (struct slice[]){SLICE("GUARD"), SLICE("STATUS")}, 2);
     if (has_copies(b->upstream)) {
         b->restarts = b->upstream->restarts;

@@ -35,7 +35,8 @@ void backend_offer_memory(struct backend *b);
 /* The same for a private connection that has been given back. Returns true if it has asked the server, whose
  * reply gives the connection back again. */
 bool backend_offer_memory_when_idle(struct backend *b);
-/* Call before a request with REQUEST_NEEDS_SHARE or REQUEST_NAMED is sent, and if b->owes_confirmation.
+/* Call before a request with REQUEST_NEEDS_SHARE or REQUEST_NAMED is sent, and if b->owes_confirmation
+ * or b->names_requests.
  * Returns false if `r` is a script that must not run there. It is then replaced with one that only fails, so
  * that the error keeps its position among the replies, also within a transaction. */
 bool backend_prepare(struct backend *b, struct request *r);

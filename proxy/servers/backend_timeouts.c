@@ -153,7 +153,7 @@ static void expire_from(struct backend *b, struct request *oldest, int64_t now_u
         next = r->behind;
         /* Already failed, or its reply is arriving. */
         if (r->flags & (REQUEST_ANSWERED | REQUEST_PASSING)) continue;
-        if (given_up && (b->understands[VERB_SENDER] || is_read(r))) {
+        if (given_up && (b->understands[VERB_SENDER] || b->names_requests || is_read(r))) {
             /* It must leave the queue to go on. */
             backend_close(b, "it was replaced");
             return;

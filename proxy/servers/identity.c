@@ -8,7 +8,7 @@
 struct status {
     struct slice member, run;
     uint64_t deployment, epoch, fence_epoch, version;
-    bool is_primary, redirects, finds_scripts, is_loading;
+    bool is_primary, redirects, finds_scripts, keeps_receipts, is_loading;
 };
 
 static bool parse_status(struct slice reply, struct status *out) {
@@ -28,6 +28,7 @@ static bool parse_status(struct slice reply, struct status *out) {
         if (slice_is(key.text, "refused")) num_parse_uint64(text.ptr, text.len, &out->fence_epoch);
         if (slice_is(key.text, "cluster")) out->redirects = slice_is(text, "1");
         if (slice_is(key.text, "finds-scripts")) out->finds_scripts = slice_is(text, "1");
+        if (slice_is(key.text, "receipts")) out->keeps_receipts = slice_is(text, "1");
         if (slice_is(key.text, "loading")) out->is_loading = slice_is(text, "1");
     }
     return has_member;
@@ -97,6 +98,7 @@ enum identity_result identity_check(const struct topology *map, struct upstream 
     u->identity.has_guard = parse_status(reply, &s);
     u->identity.in_cluster = s.redirects;
     u->identity.finds_scripts = s.finds_scripts && s.member.len;
+    u->identity.keeps_receipts = s.keeps_receipts;
     u->identity.is_loading = s.is_loading;
     u->identity.stepped_down = s.member.len && (!s.is_primary || s.fence_epoch > s.epoch);
     snprintf(u->identity.member, sizeof(u->identity.member), "%.*s", slice_shown(s.member),

@@ -64,6 +64,8 @@ struct traffic {
     bool (*times_out)(struct backend *b, const struct request *r);
     /* Whether what has come of the reply to `r` is kept back, so that `r` can outlast `b`. */
     bool (*collects)(const struct backend *b, const struct request *r);
+    /* `r` is about to be sent on a backend that names_requests. */
+    void (*names_request)(struct backend *b, struct request *r);
     /* The reply to a blocking command has arrived, and `r` is still first in its backend's queue. The call
      * may close that backend. */
     void (*unblocks)(struct request *r);
@@ -153,9 +155,10 @@ struct upstream {
     /* What the server said about itself in the last handshake (identity.c). */
     struct {
         bool answered, has_guard, in_cluster;
-        bool finds_scripts; /* it asks the other shards for a script that it lacks */
-        bool is_loading;    /* its files */
-        bool stepped_down;  /* it is managed, and knows that it is not the primary */
+        bool finds_scripts;                    /* it asks the other shards for a script that it lacks */
+        bool is_loading;                       /* its files */
+        bool keeps_receipts, numbers_requests; /* since release 0.5.0; since 0.6.0 */
+        bool stepped_down;                     /* it is managed, and knows that it is not the primary */
         char member[RECORD_ID_LEN + 1], run[RECORD_ID_LEN + 1];
         bool was_member; /* it was a member when it last passed the check */
         bool warned;     /* the log has said that it denies the check */

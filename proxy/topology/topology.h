@@ -62,7 +62,6 @@ struct topology {
     uint8_t set_of[SLOTS_COUNT];   /* 1 + the index of the slot's set in `colocation`; 0: it is in none */
     bool has_standby;              /* the record names a standby site */
     int64_t round_trip_us;         /* the longest between two sites of the record */
-    bool has_acks;                 /* some group of the record has `acks` above 0 */
     bool has_replicas;             /* some group of the record has several members */
     bool is_pool;                  /* keys are placed by a hash ring, and no slots are assigned */
     struct map index; /* name or address -> 1 + the shard's number at the time of topology_index */

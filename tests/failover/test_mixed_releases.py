@@ -61,15 +61,14 @@ def crash_during_requests(deployment, have_run):
 
 
 @pytest.mark.parametrize("have_run", [True, False])
-@pytest.mark.parametrize("old", ["proxy", "proxy primary", "proxy replicas"])
-def test_the_workers_of_an_old_proxy_get_their_replies(sandbox, latest_release, old, have_run):
+@pytest.mark.parametrize("old", ["proxy", "proxy primary", "proxy replicas", "primary", "primary replicas"])
+def test_workers_get_their_replies_beside_the_last_release(sandbox, latest_release, old, have_run):
     assert crash_during_requests(start(sandbox, latest_release, old), have_run) == (REPLIES, [1, 1, 1])
 
 
 @pytest.mark.parametrize("have_run", [True, False])
-@pytest.mark.parametrize("old", ["primary", "replicas", "primary replicas"])
-def test_a_new_proxy_doubles_no_write_at_old_servers(sandbox, latest_release, old, have_run):
-    outcomes, effects = crash_during_requests(start(sandbox, latest_release, old), have_run)
+def test_a_new_proxy_doubles_no_write_if_the_successor_is_old(sandbox, latest_release, have_run):
+    outcomes, effects = crash_during_requests(start(sandbox, latest_release, "replicas"), have_run)
     for outcome, reply, count in zip(outcomes, REPLIES, effects):
         assert count == 1 if outcome == reply else re.search("may have happened", str(outcome)) and count == have_run, (outcomes, effects)
 

@@ -664,6 +664,7 @@ static void send_all(struct transaction *t, struct backend *b) {
     /* Where pins can change, the keys of one slot may have parted when they arrive. */
     if (t->places.spans || t->has_scripts || t->follows_links || t->clients->servers->map->can_migrate)
         first->flags |= REQUEST_NEEDS_SHARE;
+    first->begins_whole = true;
     backend_send(b, first, multi, sizeof(multi) - 1);
     for (unsigned i = 0; i < t->count; text += queued[i++].len) {
         struct request *r = part_new(t, on_queued);

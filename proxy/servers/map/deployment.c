@@ -119,7 +119,6 @@ static struct topology *map_of(const struct record *r, struct conf_error *err) {
     uint16_t numbers[RECORD_GROUPS_MAX];
     for (unsigned i = 0; i < r->group_count; i++) {
         if (!is_served(r, i)) continue;
-        map->has_acks |= record_acks(&r->groups[i]) > 0;
         map->has_replicas |= r->groups[i].member_count > 1;
         numbers[i] = topology_add_group(map, r->groups[i].name);
         if (numbers[i] != TOPOLOGY_NONE) continue;
