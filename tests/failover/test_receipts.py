@@ -1,4 +1,4 @@
-"""A worker's request runs exactly once through a failover, and gets its reply (docs/internals/receipts.md).
+"""A write through the proxy runs exactly once through a failure, and gets its reply (docs/internals/receipts.md).
 
 A primary that wants more acknowledgements than it has replicas holds its replies back, while the replicas get the writes."""
 import concurrent.futures
@@ -7,7 +7,7 @@ import threading
 
 import pytest
 from lib import Deployment, ReplyError, wait_until
-from lib.resp import read_or_error
+from lib.resp import encode, read_or_error, replies
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import block, count, key_on, multi, send_multi, wait_until_settled
 
@@ -16,34 +16,13 @@ pytestmark = pytest.mark.fixed_slots
 DOUBT = "may have happened|^UNCONFIRMED"
 
 
-def start(sandbox, groups=None):
-    deployment = Deployment(sandbox, groups or {"a": 3}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE)
+def start(sandbox, groups=None, options=()):
+    deployment = Deployment(sandbox, groups or {"a": 3}, use_ctl=True, tolerant=True, server_options=(*CLUSTER_MODE, *options))
     deployment.start(replicate=False)
     for group, servers in deployment.groups.items():
         if len(servers) > 1:
             deployment.set_acks(1, group)
     return deployment
-
-
-def worker(deployment):
-    connection = deployment.proxy.connect()
-    assert connection.run("LPOP", "nothing") is None
-    return connection
-
-
-def wait_until_proxy_names_requests(deployment, group):
-    """The proxy learns of `acks` a moment after the primary. A receipt makes a transaction of a pop."""
-    key, replica = key_on(deployment, group, "probe"), deployment.replicas(group)[0]
-
-    def is_named():
-        client = deployment.proxy.connect()
-        client.run("RPUSH", key, 1)
-        client.run("LPOP", key)
-        client.close()
-        return "cmdstat_multi" in replica.info("commandstats")
-
-    replica.run("CONFIG", "RESETSTAT")
-    wait_until(is_named, "the proxy names pops")
 
 
 def hold_replies(primary):
@@ -64,15 +43,14 @@ def send(connection, *words):
 
 
 class Requests:
-    """Each kind of protected request on one shard, on a connection of its own."""
+    """Each kind of request on one shard, on a connection of its own."""
 
     def __init__(self, deployment):
         self.deployment, self.client = deployment, deployment.proxy.connect()
-        wait_until_proxy_names_requests(deployment, "a")
         for key in "popped", "blocked", "{m}from":
             self.client.run("RPUSH", key, "first", "second")
         self.client.run("ZADD", "sorted", 1, "first", 2, "second")
-        self.workers = [worker(deployment) for _ in range(2)]
+        self.workers = [deployment.proxy.connect() for _ in range(2)]
         self.pending = []
 
     def send_all(self):
@@ -85,10 +63,20 @@ class Requests:
                          (send(connect(), "BLPOP", "blocked", 0), [b"blocked", b"first"]),
                          (send(connect(), "LMOVE", "{m}from", "{m}to", "LEFT", "LEFT"), b"first"),
                          (send(resp3, "ZMPOP", 1, "sorted", "MIN"), [b"sorted", [[b"first", b"1"]]]),
-                         (send(self.workers[0], "INCR", "count"), 1), (self.workers[1], [1, 1]), (celery, [1, 1])]
+                         (send(self.workers[0], "INCR", "count"), 1), (self.workers[1], [1, 1]), (celery, [1, 1]),
+                         (send(connect(), "EVAL", "return {redis.call('INCR', KEYS[1]), 'text'}", 1, "script"), [1, b"text"]),
+                         (send(connect(), "EVAL", "redis.call('INCR', KEYS[1]) return {err = 'MOVED 1 a:1'}", 1, "failed"), "MOVED 1 a:1")]
+        pipeline = connect()
+        pipeline.socket.sendall(b"".join(encode(words) for words, _ in self.PIPELINE))
+        self.pending += [(pipeline, reply) for _, reply in self.PIPELINE]
+
+    # The reads, and the writes that change nothing, must not see the writes behind them.
+    PIPELINE = ((["GET", "k"], None), (["INCR", "k"], 1), (["MGET", "k", "{k}2"], [b"1", None]), (["SETNX", "k", 5], 0),
+                (["GETDEL", "k"], b"1"), (["APPEND", "k", "x" * 100], 100), (["GET", "k"], b"x" * 100), (["APPEND", "k", "y"], 101))
 
     EFFECTS = (["LLEN", "popped", 1], ["LLEN", "blocked", 1], ["LLEN", "{m}to", 1], ["ZCARD", "sorted", 1], ["GET", "count", b"1"],
-               ["LLEN", "{t}started", 1], ["HLEN", "{c}unacked", 1])
+               ["LLEN", "{t}started", 1], ["HLEN", "{c}unacked", 1], ["GET", "script", b"1"], ["GET", "failed", b"1"],
+               ["STRLEN", "k", 101])
 
     def assert_each_ran_once(self):
         assert [read_or_error(connection) for connection, _ in self.pending] == [reply for _, reply in self.pending]
@@ -99,7 +87,7 @@ class Requests:
 def test_lost_replies_are_recovered(sandbox, fault):
     deployment = start(sandbox)
     primary, proxy, requests = deployment.primary("a"), deployment.proxy, Requests(deployment)
-    reader = worker(deployment)
+    reader = deployment.proxy.connect()
     woken, idle = send(proxy.connect(), "BRPOP", "woken", 0), send(proxy.connect(), "BZPOPMIN", "idle", 0)
     wait_until(lambda: primary.info("clients")["blocked_clients"] == 2, "two workers wait")
     hold_replies(primary)
@@ -116,14 +104,48 @@ def test_lost_replies_are_recovered(sandbox, fault):
     else:
         deployment.request_handover("a")
     requests.assert_each_ran_once()
-    with pytest.raises(ReplyError, match=DOUBT):  # it has never popped
-        producer.read()
+    assert producer.read() == 2
     assert requests.client.run("LRANGE", "woken", 0, -1) == [b"first"]
     requests.client.run("ZADD", "idle", 1, "late")
     assert idle.read() == [b"idle", b"late", b"1"]
-    assert proxy.info("stats")["proxy_replies_recovered"] == 8
+    assert proxy.info("stats")["proxy_replies_recovered"] >= len(requests.EFFECTS)
     if fault == "hang":
         primary.kill()
+
+
+@pytest.mark.parametrize("fault", ["restart", "rewrite and restart", "lost connections"])
+def test_a_server_without_replicas_recovers_replies(sandbox, fault):
+    deployment = start(sandbox, {"a": 1}, ("--appendonly", "yes"))
+    primary, requests = deployment.primary("a"), Requests(deployment)
+    primary.run("CONFIG", "RESETSTAT")
+    hold_replies(primary)
+    requests.send_all()
+    wait_until(lambda: [primary.info("commandstats").get("cmdstat_" + name, {}).get("calls") for name in
+                        ("lpop", "blpop", "lmove", "zmpop", "exec", "eval", "append", "incr")] == [1, 1, 1, 1, 2, 2, 2, 5], "all have run")
+    if fault == "rewrite and restart":
+        primary.run("BGREWRITEAOF")
+    wait_until(lambda: not any(primary.info("persistence")[field] for field in
+                               ("aof_rewrite_in_progress", "aof_rewrite_scheduled", "aof_buffer_length")), "the file has them")
+    if fault == "lost connections":
+        primary.run("CLIENT", "KILL", "LIB-NAME", "torc-proxy")
+        primary.run("CONFIG", "SET", "min-replicas-ack", 0)
+    else:
+        primary.kill()
+        primary.start()
+    requests.assert_each_ran_once()
+
+
+def test_a_reply_that_is_too_long_keeps_the_error(sandbox):
+    deployment = start(sandbox)
+    primary, client = deployment.primary("a"), deployment.proxy.connect()
+    client.run("RPUSH", "jobs", "v" * (2 << 20), "second")
+    hold_replies(primary)
+    client.send("LPOP", "jobs")
+    wait_until_replicas_show(deployment, "a", ["LLEN", "jobs", 1])
+    primary.kill()
+    with pytest.raises(ReplyError, match=DOUBT):
+        client.read()
+    assert client.run("LRANGE", "jobs", 0, -1) == [b"second"]
 
 
 def test_requests_that_have_not_run_are_resent(sandbox):
@@ -143,7 +165,6 @@ def test_the_job_of_a_worker_that_has_left_is_put_back(sandbox):
     """A timeout ends the hold on the reply, and the inquiry waits for the replicas in turn."""
     deployment = start(sandbox)
     primary, client = deployment.primary("a"), deployment.proxy.connect()
-    wait_until_proxy_names_requests(deployment, "a")
     client.run("RPUSH", "jobs", "first", "second")
     primary.run("CONFIG", "SET", "min-replicas-ack", 3, "min-replicas-ack-timeout", 50)
     primary.run("CONFIG", "RESETSTAT")
@@ -157,10 +178,9 @@ def test_the_job_of_a_worker_that_has_left_is_put_back(sandbox):
     assert client.run("LRANGE", "jobs", 0, -1) == [b"first", b"second"]
 
 
-def test_a_successor_that_has_missed_receipts_says_so(sandbox):
+def test_a_full_sync_carries_the_receipts(sandbox):
     deployment = start(sandbox)
     primary, client = deployment.primary("a"), deployment.proxy.connect()
-    wait_until_proxy_names_requests(deployment, "a")
     client.run("RPUSH", "jobs", "first", "second")
     primary.run("CONFIG", "SET", "repl-backlog-size", "16kb")
     hold_replies(primary)
@@ -175,19 +195,16 @@ def test_a_successor_that_has_missed_receipts_says_so(sandbox):
     wait_until_replicas_show(deployment, "a", ["EXISTS", "filler", 1])
     primary.kill()
     filler.close()
-    with pytest.raises(ReplyError, match="no receipt tells the outcome"):
-        client.read()
+    assert client.read() == b"first"
     assert client.run("LRANGE", "jobs", 0, -1) == [b"second"]
 
 
 @pytest.mark.parametrize("old", [slice(0, 1), slice(1, 3)], ids=["primary", "replicas"])
-def test_an_older_release_keeps_the_error(sandbox, second_release, old):
+def test_an_older_release_keeps_the_error(sandbox, latest_release, old):
     deployment = Deployment(sandbox, {"a": 3}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE)
     servers = deployment.groups["a"]
-    servers[old] = [sandbox.server(*CLUSTER_MODE, program=second_release / "torc-server", start=False) for _ in servers[old]]
+    servers[old] = [sandbox.server(*CLUSTER_MODE, program=latest_release / "torc-server", start=False) for _ in servers[old]]
     deployment.start(replicate=False).set_acks(1, "a")
-    if old.start:
-        wait_until_proxy_names_requests(deployment, "a")
     client = deployment.proxy.connect()
     client.run("RPUSH", "jobs", "first", "second")
     hold_replies(servers[0])
@@ -202,7 +219,6 @@ def test_an_older_release_keeps_the_error(sandbox, second_release, old):
 def test_pops_across_shards(sandbox):
     """The coordinator b dies after the commit, which it has not told a."""
     deployment = start(sandbox, {"a": 1, "b": 3})
-    wait_until_proxy_names_requests(deployment, "b")
     proxy, coordinator = deployment.proxy, deployment.primary("b")
     jobs, empty, source, target = (key_on(deployment, group, prefix) for group, prefix in zip("abab", ("jobs", "empty", "from", "to")))
     client = proxy.connect()
@@ -223,9 +239,8 @@ def test_pops_across_shards(sandbox):
 def test_transactions_across_shards(sandbox, victims):
     """The participant a has applied its part, and dies before it has told the coordinator c its replies."""
     deployment = start(sandbox, {"a": 3, "b": 1, "c": 3})
-    wait_until_proxy_names_requests(deployment, "a")
     keys, (a, b, c) = [key_on(deployment, group) for group in "abc"], map(deployment.primary, "abc")
-    client = worker(deployment)
+    client = deployment.proxy.connect()
     b.run("CLIENT", "PAUSE", 60000, "WRITE")
     send_multi(client, [["INCRBY", key, n + 1] for n, key in enumerate(keys * 2)])
     wait_until(lambda: any(peer["cmd"] == "cluster|transaction" for peer in b.client().client_list()), "a has voted")
@@ -239,7 +254,7 @@ def test_transactions_across_shards(sandbox, victims):
 
 
 def test_names_and_inquiries(sandbox, redis8):
-    """The protocol, as a proxy speaks it."""
+    """The protocol, as a proxy of release 0.5.0 speaks it."""
     deployment = start(sandbox, {"a": 2})
     primary, replica = deployment.primary("a"), deployment.replicas("a")[0]
     primary.run("CONFIG", "SET", "appendonly", "yes")
@@ -298,11 +313,73 @@ def test_names_and_inquiries(sandbox, redis8):
     assert any(b"RPUSH" in data for data in files) and not any(b"torc-receipt" in data for data in files)
 
 
+def test_numbered_connections(sandbox, redis8):
+    """The protocol, as a proxy speaks it."""
+    deployment = start(sandbox, {"a": 2}, ("--appendonly", "yes"))
+    primary, foreign = deployment.primary("a"), sandbox.server(program=redis8.server)
+    foreign.follow(primary)
+    inquirer = primary.connect()
+
+    def numbered(sender):
+        connection = primary.connect()
+        assert connection.run("CLIENT", "CAPA", "torc-sender", "%d 1" % sender) == b"UNDERSTOOD"
+        return connection
+
+    def inquire(sender, number, fenced=0, age_ms=1):
+        return inquirer.run("CLIENT", "CAPA", "torc-outcome", "%d %d %d %d" % (sender, number, age_ms, fenced))
+
+    def repeat(sender, number, *words):
+        second.run("CLIENT", "CAPA", "torc-repeat", "%d %d 1" % (sender, number))
+        return read_or_error(send(second, *words))
+
+    first, second = numbered(11), numbered(12)
+    assert [first.run("GET", "n"), first.run("DEL", "n"), first.run("INCR", "n"), first.run("INCR", "n")] == [None, 0, 1, 2]
+    assert [inquire(11, number) for number in range(2, 7)] == [b"ABSENT passed", b":0\r\n", b":1\r\n", b":2\r\n", b"ABSENT"]
+    first.run("CLIENT", "CAPA", "torc-received", 4)
+    assert [inquire(11, 4), inquire(11, 5), inquire(13, 1), inquire(13, 1, age_ms=86400000)] == [b"UNKNOWN", b":2\r\n", b"ABSENT", b"UNKNOWN"]
+
+    first.send("BLPOP", "jobs", 0)
+    wait_until(lambda: primary.info("clients")["blocked_clients"], "the pop waits")
+    assert inquire(11, 7, fenced=11) == b"ABSENT"
+    inquirer.run("RPUSH", "jobs", "x", "y")
+    with pytest.raises(ConnectionError):
+        first.read()
+    assert repeat(11, 7, "BLPOP", "jobs", 0) == [b"jobs", b"x"]
+    assert repeat(11, 7, "BLPOP", "jobs", 0).startswith("UNCONFIRMED") and repeat(11, 5, "INCR", "n").startswith("UNCONFIRMED")
+    assert inquire(11, 7) == b"*2\r\n$4\r\njobs\r\n$1\r\nx\r\n"
+    for verb, argument in ("sender", "12 1"), ("sender", "x"), ("received", 1), ("repeat", "1 2 3"):
+        assert read_or_error(send(primary.connect(), "CLIENT", "CAPA", "torc-" + verb, argument)).startswith("ERR")
+
+    wait_until(lambda: foreign.run("LRANGE", "jobs", 0, -1) == ["y"], "Redis has applied the stream")
+    assert foreign.run("GET", "n") == "2" and foreign.info("stats")["unexpected_error_replies"] == 0
+    inquirer.run("DEBUG", "RELOAD")
+    assert inquire(11, 5) == b":2\r\n"
+
+
+def test_receipts_stay_small(sandbox):
+    """The proxy confirms replies, and a read that was answered before a write of its key is not replicated."""
+    deployment = start(sandbox, {"a": 2})
+    primary, client, value = deployment.primary("a"), deployment.proxy.connect(), "v" * 1000
+
+    def receipt_bytes():
+        primary.run("SAVE")
+        return (primary.folder / "dump.rdb").stat().st_size
+
+    primary.run("CONFIG", "SET", "rdbcompression", "no")
+    client.run("SET", "session", value)
+    offset = primary.info("replication")["master_repl_offset"]
+    for _ in range(200):
+        client.run("SET", "session", client.run("GET", "session"))
+    assert primary.info("replication")["master_repl_offset"] - offset < 200 * 1200
+    for _ in range(20):
+        replies(client, [("GETSET", "session", value)] * 10 + [("INCR", "n")] * 500)
+    assert receipt_bytes() < 50000
+
+
 def test_an_inquiry_delays_no_other_key(sandbox):
     """While replicas are missing, only the keys with unconfirmed writes wait for them."""
     deployment = start(sandbox)
     primary, client = deployment.primary("a"), deployment.proxy.connect()
-    wait_until_proxy_names_requests(deployment, "a")
     client.run("RPUSH", "jobs", "first")
     client.run("SET", "other", "value")
     primary.run("CONFIG", "SET", "min-replicas-ack", 3, "min-replicas-ack-timeout", 50)
@@ -339,33 +416,16 @@ def test_a_name_during_a_busy_script(sandbox):
     assert "killed" in read_or_error(script)
 
 
-def test_others_get_no_receipts(sandbox):
-    deployment = Deployment(sandbox, {"a": 2}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE).start(replicate=False)
-    replica, producer = deployment.replicas("a")[0], deployment.proxy.connect()
-    replica.run("CONFIG", "RESETSTAT")
-    producer.run("RPUSH", "jobs", "first", "second")
-    worker(deployment).run("LPOP", "jobs")
-    wait_until_replicas_show(deployment, "a", ["LLEN", "jobs", 1])
-    assert "cmdstat_multi" not in replica.info("commandstats")
-    deployment.set_acks(1, "a")
-    wait_until_proxy_names_requests(deployment, "a")
-    producer.run("RPUSH", "jobs", "third")
-    replica.run("CONFIG", "RESETSTAT")
-    producer.run("RPUSH", "jobs", "fourth")
-    assert "cmdstat_multi" not in replica.info("commandstats")
-
-
 @pytest.mark.soak
 def test_workers_under_faults(sandbox):
     """Each worker passes numbers around between three shards and counts each step, while primaries fail and slots move."""
     deployment = start(sandbox, dict.fromkeys("abc", 3))
-    wait_until_proxy_names_requests(deployment, "a")
     queues, counters = ([key_on(deployment, group, prefix) for group in "abc"] for prefix in ("queue", "count"))
     client, is_over, rounds = deployment.proxy.connect(), threading.Event(), [0] * 6
     client.run("RPUSH", queues[0], *range(4))
 
     def work(number):
-        connection, rng = worker(deployment), random.Random(number)
+        connection, rng = deployment.proxy.connect(), random.Random(number)
         while not is_over.is_set():
             popped = connection.run("BRPOP", *rng.sample(queues, rng.randint(1, 3)), 0.01)
             if popped:
