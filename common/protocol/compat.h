@@ -50,8 +50,8 @@
       "CROSSSLOT Keys in request belong to different shards", \
       "CROSSSLOT Keys in request don't hash to the same slot") \
     /* --- proxies and sentinels --- */ \
-    X(REPLY_LOST, "ERR shard '*")                                    /* proxy/servers/backend.c */ \
-    X(MAY_HAVE_RUN, "*may have happened*")                           /* proxy/servers/backend.c */ \
+    X(REPLY_LOST, "ERR shard '*")                                    /* proxy/servers/backend.h */ \
+    X(MAY_HAVE_RUN, "*may have happened*")                           /* proxy/servers/backend.h */ \
     X(NOT_MONITORED, "*No such master*")                             /* sentinel/commands/sentinel.c */ \
     X(GROUP_EXISTS, "*Duplicate*")                                   /* sentinel/watch/settings.c */ \
     X(INVALID_SETTING, "*Invalid argument*")                         /* sentinel/commands/sentinel.c */ \
