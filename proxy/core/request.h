@@ -83,7 +83,7 @@ struct request {
     bool may_have_run : 1;  /* its error may be a script's own (servers/script_errors.h), so it is final */
     bool fails_at_halt : 1; /* its owner resends it (ordering/halts.h) */
     bool skips_heat : 1;    /* its owner counts the traffic of its slots */
-    bool begins_whole : 1;  /* the first part of a transaction */
+    bool begins_whole : 1;  /* a transaction's MULTI, or all of a request across shards */
     /* Its reply is collected, and reaches the client without these. */
     uint8_t misread_fields : ADDED_FIELD_BITS;
     struct request *next;   /* next in its client's queue */

@@ -6,41 +6,38 @@
 
 #define DRIFT_DIVISOR 32 /* as for leases, a server's clock may run about 3 % faster than the proxy's */
 
-/* That release refuses a name for a script. */
-static bool takes_name(const struct request *r) {
+/* That release refuses a name for a script. A coordinator's requests have no client. */
+static bool takes_name(const struct backend *b, const struct request *r) {
     const struct request *whole = request_whole(r);
-    if (whole->client == NULL || whole->client->first != whole || whole->spec == NULL) return false;
-    if (!whole->client->servers->map->has_replicas) return false; /* the receipt would end with its server */
-    if (whole->flags & REQUEST_RUNS_SCRIPT || whole->spec->acl & ACL_SCRIPTING) return false;
-    return r->whole ? r->begins_whole : r->spec->flags & COMMAND_WRITE;
+    if (!(*b->upstream->traffic->map)->has_replicas) return false; /* the receipt would end with its server */
+    if (whole->flags & REQUEST_RUNS_SCRIPT || (whole->spec && whole->spec->acl & ACL_SCRIPTING)) return false;
+    if (whole->client ? whole->client->first != whole : b->kind != BACKEND_COORDINATING) return false;
+    return r->begins_whole || (r == whole && r->spec && r->spec->flags & COMMAND_WRITE);
 }
 
 void old_receipts_format(const struct backend *b, const struct request *r, char name[OLD_RECEIPTS_NAME_MAX]) {
-    const struct request *whole = request_whole(r);
     snprintf(name, OLD_RECEIPTS_NAME_MAX, "%" PRIx64 ".%" PRIx64 " %" PRIu64, b->sender,
-             backend_is_private(b) ? 0 : (uint64_t)whole->client->id, whole->number);
+             backend_is_private(b) ? 0 : (uint64_t)request_whole(r)->client->id, r->number);
 }
 
 /* The verb counts as a part of `r`, so that a halt never puts it before another request (halts.c). */
 void old_receipts_name(struct backend *b, struct request *r) {
-    struct request *whole = r->whole ? r->whole : r;
-    if (r->name || !takes_name(r)) return;
+    if (r->name || !takes_name(b, r)) return;
     struct request *verb = request_new(b->upstream->thread, NULL, request_ignore, NULL);
     char name[OLD_RECEIPTS_NAME_MAX];
-    verb->whole = whole;
+    verb->whole = r->whole ? r->whole : r;
     verb->place = r->place;
-    whole->number = b->requests + 2; /* which `r` is about to get */
-    whole->old_sender = (uint32_t)b->sender;
-    whole->piece = NULL; /* half a reply could not be taken back */
+    r->number = b->requests + 2; /* which it is about to get */
+    r->old_sender = (uint32_t)b->sender;
+    r->piece = NULL; /* half a reply could not be taken back */
     old_receipts_format(b, r, name);
     b->upstream->own_requests++;
     backend_send_words(b, verb, VERB_ARGV(VERB_NAME, slice_of(name)), VERB_ARGC);
 }
 
 bool old_receipts_cover(const struct backend *b, const struct request *r) {
-    const struct request *whole = request_whole(r);
-    return b->names_requests && whole->old_sender == (uint32_t)b->sender &&
-           (whole->client || backend_is_private(b));
+    return b->names_requests && r->old_sender == (uint32_t)b->sender &&
+           (request_whole(r)->client || backend_is_private(b));
 }
 
 /* The server says for how many microseconds it has kept every receipt. */

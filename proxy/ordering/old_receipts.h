@@ -10,7 +10,13 @@
 
 /* For traffic.names_request. */
 void old_receipts_name(struct backend *b, struct request *r);
-/* Whether `r`, which was sent on `b`, is or ends a named request. */
+/* The name precedes MULTI, and its receipt has the reply to EXEC. Call when both are queued. */
+static inline void old_receipts_extend(struct request *exec, const struct request *multi) {
+    if (likely(multi->old_sender == 0)) return;
+    exec->old_sender = multi->old_sender;
+    exec->number = multi->number;
+}
+/* Whether `r`, which was sent on `b`, has a name there. */
 bool old_receipts_cover(const struct backend *b, const struct request *r);
 /* The argument of VERB_RECEIPT for such a request. */
 void old_receipts_format(const struct backend *b, const struct request *r, char name[OLD_RECEIPTS_NAME_MAX]);

@@ -16,6 +16,7 @@
 #include "proxy/clients/transactions/watches.h"
 #include "proxy/clients/walk.h"
 #include "proxy/core/retry.h"
+#include "proxy/ordering/old_receipts.h"
 #include "proxy/ordering/outage.h"
 #include "proxy/ordering/recovery.h"
 #include "proxy/ordering/redirect.h"
@@ -438,13 +439,24 @@ static void send_part(struct across *a, struct request *r, struct slice text) {
     backend_send(a->backend, r, text.ptr, text.len);
 }
 
-static void send_commands_and_exec(struct across *a) {
+/* Joined requests and scripts get no name of release 0.5.0. */
+static struct request *send_first(struct across *a, struct slice text, void (*done)(struct request *r)) {
+    struct request *r = part_new(a, done);
+    const struct request *whole = a->request.whole;
+    r->begins_whole = a->request.may_have_run == NULL && !(whole->flags & REQUEST_RUNS_SCRIPT) &&
+                      (a->request.is_multi || whole->spec->flags & COMMAND_WRITE);
+    send_part(a, r, text);
+    return r;
+}
+
+static struct request *send_commands_and_exec(struct across *a) {
     const size_t *lengths = (const size_t *)(const void *)a->lengths.ptr;
     const char *text = a->text.ptr;
     for (size_t i = 0; i < a->lengths.len / sizeof(*lengths); text += lengths[i++])
         send_part(a, part_new(a, on_queued), (struct slice){text, lengths[i]});
     struct request *last = part_new(a, on_reply);
     send_part(a, last, a->request.exec.len ? a->request.exec : PLAIN_EXEC);
+    return last;
 }
 
 static void on_first_multi(struct request *r) {
@@ -468,8 +480,9 @@ static void send_multi(struct across *a) {
     bool asks_first = a->request.may_have_run && !a->backend->allows_multi;
     if (a->searches_keys) demand_coordination(a);
     if (a->request.watches) watches_announce(a->request.watches, a->backend);
-    send_part(a, part_new(a, asks_first ? on_first_multi : request_ignore), SLICE("*1\r\n$5\r\nMULTI\r\n"));
-    if (!asks_first) send_commands_and_exec(a);
+    struct request *multi =
+        send_first(a, SLICE("*1\r\n$5\r\nMULTI\r\n"), asks_first ? on_first_multi : request_ignore);
+    if (!asks_first) old_receipts_extend(send_commands_and_exec(a), multi);
 }
 
 static void send_to_coordinator(struct across *a) {
@@ -505,7 +518,7 @@ static void send_to_coordinator(struct across *a) {
     if (a->request.is_multi)
         send_multi(a);
     else
-        send_part(a, part_new(a, on_reply), buf_slice(&a->text));
+        send_first(a, buf_slice(&a->text), on_reply);
 }
 
 /* --- caching clients --- */

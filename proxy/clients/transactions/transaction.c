@@ -19,6 +19,7 @@
 #include "proxy/ordering/detour.h"
 #include "proxy/ordering/halts.h"
 #include "proxy/ordering/held.h"
+#include "proxy/ordering/old_receipts.h"
 #include "proxy/ordering/outage.h"
 #include "proxy/ordering/probe.h"
 #include "proxy/ordering/recovery.h"
@@ -677,6 +678,7 @@ static void send_all(struct transaction *t, struct backend *b) {
     struct request *last = part_new(t, exec_done);
     request_copy_name(last, t->whole);
     backend_send(b, last, exec_text(t).ptr, exec_text(t).len);
+    old_receipts_extend(last, first);
 }
 
 static const struct command_words *parse_queued(const struct transaction *t, struct buf *room,
