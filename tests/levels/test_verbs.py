@@ -6,9 +6,12 @@ import pytest
 from lib import ROOT, Deployment
 from lib.scaling import CLUSTER_MODE
 
-TABLE = (ROOT / "common/protocol/verbs.h").read_text().replace("VERB_UNDERSTOOD", '"UNDERSTOOD"')
+TABLE = (ROOT / "common/protocol/verbs.h").read_text().replace("VERB_UNDERSTOOD", '"UNDERSTOOD"').replace("VERB_ABSENT", '"ABSENT"')
 VERBS = re.findall(r'X\(\w+, "(.*?)", (\d+), (\w+), "(.*?)"\)', TABLE)
-ARGUMENTS = {"torc-name": "sender 1", "torc-receipt": "sender 1", "torc-feed": "0", "torc-subscribers": "\0"}
+ARGUMENTS = {"torc-name": "sender 1", "torc-receipt": "sender 1", "torc-feed": "0", "torc-subscribers": "\0",
+             "torc-outcome": "7 1 0 0"}
+# These count the requests of their connection, so they run at once, also after MULTI.
+NUMBERING = {"torc-sender": "7 1", "torc-received": "1", "torc-repeat": "7 1 0"}
 
 
 @pytest.mark.parametrize("release", [None, "released"])
@@ -20,7 +23,12 @@ def test_each_verb_gets_its_declared_answer(sandbox, request, release):
     deployment.set_acks(1, "a")
     server = deployment.primary("a")
     assert len(VERBS) >= 13
-    for word, level, works_in_exec, answer in VERBS:
+    numbered = server.connect()
+    numbered.run("MULTI")
+    for word, argument in NUMBERING.items():
+        answer = next(verb[3] for verb in VERBS if verb[0] == word)
+        assert numbered.run("CLIENT", "CAPA", word, argument).decode() == ("QUEUED" if release else answer), word
+    for word, level, works_in_exec, answer in (verb for verb in VERBS if verb[0] not in NUMBERING):
         words = ["CLIENT", "CAPA", word, ARGUMENTS.get(word, "")]
         if int(level) > server.info("replication")["feature_level"]:
             answer = "OK"

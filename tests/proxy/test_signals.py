@@ -78,7 +78,7 @@ def test_a_signal_follows_its_data(sandbox):
         assert other.run("LRANGE", LIST, 0, -1) != [b"0"], name
 
 
-def test_a_signal_fails_with_its_data(sandbox):
+def test_a_signal_does_not_inherit_the_error_of_its_data(sandbox):
     proxy, busy, _ = start(sandbox, 1)
     c, script, probe = proxy.connect(), busy.connect(), busy.connect()
     replies(c, [("RPUSH", LIST, 0), ("CONFIG", "SET", "busy-reply-threshold", 10)])
@@ -87,8 +87,9 @@ def test_a_signal_fails_with_its_data(sandbox):
     for name, commands in PIPELINES.items():
         if name != "strict":
             send(c, commands)
-            assert "an earlier write" in str([read_or_error(c) for _ in commands][-1]), name
-            assert replies(c, [("RPUSH", LIST, 1), ("RPOP", LIST)]) == [2, b"1"], name
+            got = [read_or_error(c) for _ in commands]
+            assert "BUSY" in str(got) and not isinstance(got[-1], str), (name, got)
+            replies(c, [("DEL", LIST), ("RPUSH", LIST, 0)])
     probe.run("SCRIPT", "KILL")
 
 
