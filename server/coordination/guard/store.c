@@ -195,7 +195,7 @@ static bool parse_line(struct durable_state *k, const struct conf_line *line) {
 }
 
 static bool is_newer_line(struct slice line) {
-    static const char *const starts[] = {"#backup ", "#files ",  "#stopped ", "#saved ",    "#current ",
+    static const char *const starts[] = {"#backup ", "#files ",  "#stopped ", "#saved ",     "#current ",
                                          "#origin ", "#stream ", "#lineage ", "#confirmed ", "#receipts "};
     for (size_t i = 0; i < sizeof(starts) / sizeof(*starts); i++)
         if (line.len > strlen(starts[i]) && memcmp(line.ptr, starts[i], strlen(starts[i])) == 0) return true;
