@@ -9,7 +9,7 @@ from lib.scaling import CLUSTER_MODE
 TABLE = (ROOT / "common/protocol/verbs.h").read_text().replace("VERB_UNDERSTOOD", '"UNDERSTOOD"').replace("VERB_ABSENT", '"ABSENT"')
 VERBS = re.findall(r'X\(\w+, "(.*?)", (\d+), (\w+), "(.*?)"\)', TABLE)
 ARGUMENTS = {"torc-name": "sender 1", "torc-receipt": "sender 1", "torc-feed": "0", "torc-subscribers": "\0",
-             "torc-outcome": "7 1 0 0"}
+             "torc-outcome": "8 1 0 0"}
 # These count the requests of their connection, so they run at once, also after MULTI.
 NUMBERING = {"torc-sender": "7 1", "torc-received": "1", "torc-repeat": "7 1 0"}
 
