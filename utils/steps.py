@@ -194,7 +194,8 @@ TEST = seeded(FIXED_SEED, [
     computes("reply-schemas", "tests/unit/commands/reply_schema_test.py"),
     simulation("quick-sim", "TORC_SIM_SEEDS=1 " + NO_PLANTS,  # the exhaustive searches are in sim-sentinel
                "--without sentinel/failover_test --without sentinel/register_test --without sentinel/standby_test "
-               "build/debug/tests/sim", SIMS, 2),
+               "--without failover/once_test build/debug/tests/sim", SIMS, 2),
+    simulation("quick-sim-once", "TORC_SIM_SEEDS=1 TORC_TEST_ONLY=lost_*", "--only once_test build/debug/tests/sim/failover", SIMS),
 ])
 
 # What .ci/run adds to `make test`. The aim is ten minutes for both, with the builds.
@@ -326,7 +327,9 @@ SOAK = [
     alone("sim-disk", "env TORC_SIM_SEEDS=1000 TORC_SIM_JOBS=2 utils/run-cmocka --timeout 3500 build/debug/tests/sim/disk", SIMS, HOUR),
     alone("sim-sentinel", "env TORC_SIM_SEEDS=10000 utils/run-cmocka --timeout 3500 build/debug/tests/sim/sentinel", SIMS, HOUR),
     alone("sim-failover", "env TORC_SIM_SEEDS=1500 TORC_SIM_JOBS=2 utils/run-cmocka --timeout 3500 "
-          "build/debug/tests/sim/failover", SIMS, HOUR),
+          "--without once_test build/debug/tests/sim/failover", SIMS, HOUR),
+    alone("sim-once", "env TORC_SIM_SEEDS=150 TORC_SIM_JOBS=2 utils/run-cmocka --timeout 3500 "
+          "--only once_test build/debug/tests/sim/failover", SIMS, HOUR),
     simulation("sim-thousand-shards", "TORC_SIM_SHARDS='10 100 1000'", "--only scale_test build/debug/tests/sim", SIMS),
     BUILD_FOREIGN,
     build("arm64", "arm64", "programs unit-programs", ("build-foreign",), QEMU),

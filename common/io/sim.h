@@ -73,6 +73,8 @@ void sim_stop(struct io *io, bool stopped);
  * still arrives; what is sent later goes nowhere, until the sender's window is full. */
 struct io_stream;
 void sim_cut(struct io_stream *s);
+/* The same, but the other side sees a reset, as if a firewall between them had dropped the connection. */
+void sim_reset_peer(struct io_stream *s);
 
 /* What a power cut leaves: every file as it was at its last sync, and only names that were made durable. */
 void sim_disk_crash(struct io *io);

@@ -458,6 +458,13 @@ void sim_cut(struct io_stream *s) {
     if (socket->peer >= 0) sim_world_of(s->io)->sockets[socket->peer]->cut = true;
 }
 
+void sim_reset_peer(struct io_stream *s) {
+    struct sim_socket *socket = socket_of(s);
+    socket->cut = true;
+    if (socket->peer >= 0) break_connection(sim_world_of(s->io), socket->peer, ECONNRESET);
+    socket->peer = -1;
+}
+
 void sim_socket_refuse(struct io *io, int number, const char *text, size_t len) {
     struct sim_world *w = sim_world_of(io);
     struct sim_socket *socket = sim_socket_at(w, number);

@@ -6,7 +6,7 @@
 #include "tests/sim/failover/world.h"
 
 struct checker {
-    bool needs_cluster, needs_migrations, needs_transfers;
+    bool needs_cluster, needs_migrations, needs_transfers, needs_pipelines;
     void (*start)(struct world *w); /* optional */
     /* Optional. Inspects the processes, about every two milliseconds. */
     void (*poll)(struct world *w);

@@ -117,7 +117,7 @@ static void send_batch(struct client *c, int64_t now_us) {
 static bool has_timed_out(const struct client *c, int64_t now_us) {
     if (!c->connected) return now_us > c->sent_us + CONNECT_TIMEOUT_US;
     /* An abandoned command could still reach its sentinel, and take effect after a later one. */
-    if (c->pending == 0 || c->peer == PEER_SENTINEL) return false;
+    if (c->pending == 0 || c->peer == PEER_SENTINEL || c->has_no_timeout) return false;
     return now_us > c->sent_us + (c->peer == PEER_PROXY ? PROXY_TIMEOUT_US : c->world->client_timeout_us);
 }
 

@@ -36,6 +36,7 @@ struct client {
     int64_t sent_us, next_us; /* when it last connected or sent, and when it may send again */
     unsigned pending;         /* commands without a reply */
     bool open, connected;
+    bool has_no_timeout; /* for replies */
 };
 
 void client_start(struct client *c, struct world *w, const struct client_ops *ops, int64_t pause_max_us);

@@ -1,8 +1,10 @@
 /* See faults.h. Each fault gets a random server, which it may use as its victim or to pick a shard. */
 #include "tests/sim/failover/faults.h"
+#include "tests/sim/failover/connections.h"
 #include "tests/sim/failover/losses.h"
 #include "tests/sim/failover/neighbor.h"
 #include "tests/sim/failover/operator.h"
+#include "tests/sim/failover/pipelines.h"
 #include "tests/sim/failover/plans.h"
 #include "tests/sim/failover/standby.h"
 #include "tests/sim/failover/transfers.h"
@@ -392,6 +394,29 @@ static void lose_last_writes(struct world *w, int server) {
     if (random_below(w, 2)) world_heal(w);
 }
 
+/* --- replies that do not reach the proxy --- */
+
+static bool has_pipelines(const struct world *w, int server) {
+    return w->pipelines != NULL;
+}
+
+static void break_proxy_connections(struct world *w, int server) {
+    connections_break(w, server, (enum breakage)random_below(w, BREAKAGES));
+}
+
+static void lose_last_replies(struct world *w, int server) {
+    world_cut(w, w->servers[server].host, HOST_PROXY);
+    lose_last_writes(w, server);
+}
+
+static void restart_without_replying(struct world *w, int server) {
+    world_cut(w, w->servers[server].host, HOST_PROXY);
+    world_run(w, random_below(w, 50000));
+    connections_break(w, server, BREAK_RESET);
+    kill_and_restart_server(w, server);
+    world_restore_link(w, w->servers[server].host, HOST_PROXY);
+}
+
 /* --- choosing one --- */
 
 static bool has_standby(const struct world *w, int server) {
@@ -439,6 +464,11 @@ static const struct fault {
     {slow_links_to_other_shards, 8, 2, has_transfers},
     {rewrite_append_only_files, 4, 2, has_transfers},
     {lose_last_writes, 24, 2, has_transfers},
+    {break_proxy_connections, 12, 1, has_pipelines},
+    {lose_last_replies, 12, 1, has_pipelines},
+    {restart_without_replying, 8, 1, has_pipelines},
+    {rewrite_append_only_files, 4, 1, has_pipelines},
+    {heal, 12, 1, has_pipelines},
     {standby_switch, 14, 1, has_standby},
     {standby_cut_sites, 3, 1, has_standby},
     {standby_lose, 3, 1, has_standby},
@@ -517,6 +547,7 @@ void faults_inject(struct world *w, int count) {
     for (; count && w->failure[0] == 0; count--) {
         bool aimed = w->config.migrations && random_below(w, 3);
         if (!aimed) world_run(w, 20000 + random_below(w, random_below(w, 2) ? 200000 : 3000000));
+        if (w->pipelines && !aimed) pipelines_send(w, random_below(w, 5000));
         int server = aimed ? choose_aimed_server(w) : choose_server(w);
         losses_update(w);
         choose_fault(w, server)->inject(w, server);

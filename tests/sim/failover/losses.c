@@ -35,13 +35,16 @@ static bool server_is_whole(const struct world *w, int server) {
     return true;
 }
 
+bool losses_shard_is_whole(const struct world *w, int shard) {
+    for (int i = shard * SHARD_SERVERS; world_shard_of(i) == shard; i++)
+        if (!server_is_whole(w, i)) return false;
+    return true;
+}
+
 void losses_update(struct world *w) {
     if (sentinels_are_whole(w)) w->losses.sentinels = 0;
     for (int shard = 0; shard < w->config.shards; shard++) {
-        bool whole = true;
-        for (int i = shard * SHARD_SERVERS; world_shard_of(i) == shard; i++)
-            whole = whole && server_is_whole(w, i);
-        if (!whole) continue;
+        if (!losses_shard_is_whole(w, shard)) continue;
         w->losses.crashed[shard] = false;
         for (int i = shard * SHARD_SERVERS; world_shard_of(i) == shard; i++)
             w->losses.wiped[i] = false;

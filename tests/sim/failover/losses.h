@@ -12,6 +12,8 @@
 
 #include "tests/sim/failover/world.h"
 
+/* Whether each of its servers runs, has all its data, and counts in every sentinel's record. */
+bool losses_shard_is_whole(const struct world *w, int shard);
 /* Clears the entries of w->losses that the deployment has made up for. */
 void losses_update(struct world *w);
 /* Whether any folder is lost and not replaced yet. */

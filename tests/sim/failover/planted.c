@@ -5,6 +5,7 @@
 #include "server/coordination/guard/lease.h"
 #include "server/net/net_int.h"
 #include "server/server.h"
+#include "tests/sim/failover/planted_receipts.h"
 
 enum plant planted;
 const struct sim_world *planted_world;
@@ -91,6 +92,7 @@ void __wrap_repl_promote(struct repl *r, uint64_t epoch) {
 void __real_guard_ready(struct guard *g);
 void __wrap_guard_ready(struct guard *g);
 void __wrap_guard_ready(struct guard *g) {
+    if (old_release_runs(g->parts.keyspace)) g->store.next.keeps_receipts = false;
     __real_guard_ready(g);
     if (planted == PLANT_CLAIMS_COMPLETE) g->data_complete = true;
     /* A restarted replica's wait for a confirmed record is a second defence, which would hide these bugs. */

@@ -11,9 +11,11 @@
 
 struct sim_proxy {
     struct program program;
-    char *argv[12]; /* owned */
+    char *argv[14]; /* owned */
+    int argc;
 };
 
+bool sim_proxy_waits;
 const char *sim_proxy_fresh_scope;
 
 struct sim_proxy *sim_proxy_start(struct sim_world *world, const char *sentinels) {
@@ -29,11 +31,14 @@ struct sim_proxy *sim_proxy_start(struct sim_world *world, const char *sentinels
                                  "--read-policy",
                                  scope ? "fresh" : "primary",
                                  "--fresh-reads-scope",
-                                 scope ? scope : "client"};
+                                 scope ? scope : "client",
+                                 "--wait-for-keys",
+                                 "*"};
     struct sim_proxy *p = mem_zalloc(sizeof(*p));
-    for (int i = 0; i < 12; i++)
+    p->argc = sim_proxy_waits ? 14 : 12;
+    for (int i = 0; i < p->argc; i++)
         p->argv[i] = mem_strdup(words[i]);
-    program_start(&p->program, world, 12, p->argv);
+    program_start(&p->program, world, p->argc, p->argv);
     return p;
 }
 
@@ -42,7 +47,7 @@ void sim_proxy_stop(struct sim_proxy **proxy) {
     *proxy = NULL;
     program_close(&p->program);
     program_deinit(&p->program);
-    for (int i = 0; i < 12; i++)
+    for (int i = 0; i < p->argc; i++)
         mem_free(p->argv[i]);
     mem_free_sized(p, sizeof(*p));
 }
@@ -56,6 +61,13 @@ uint64_t sim_proxy_replica_reads(const struct sim_proxy *p) {
     uint64_t sum = 0;
     for (unsigned i = 0; i < p->program.crew.count; i++)
         sum += p->program.threads[i]->stats.fresh_replica;
+    return sum;
+}
+
+uint64_t sim_proxy_resent_writes(const struct sim_proxy *p) {
+    uint64_t sum = 0;
+    for (unsigned i = 0; i < p->program.crew.count; i++)
+        sum += p->program.threads[i]->stats.writes_resent;
     return sum;
 }
 

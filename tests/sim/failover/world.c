@@ -8,8 +8,10 @@
 #include "tests/sim/failover/health.h"
 #include "tests/sim/failover/neighbor.h"
 #include "tests/sim/failover/operator.h"
+#include "tests/sim/failover/pipelines.h"
 #include "tests/sim/failover/plans.h"
 #include "tests/sim/failover/planted.h"
+#include "tests/sim/failover/planted_receipts.h"
 #include "tests/sim/failover/relays.h"
 #include "tests/sim/failover/slot_owners.h"
 #include "tests/sim/failover/standby.h"
@@ -22,21 +24,17 @@
 #define POLL_US      50000
 
 int world_sites = 1;
-static bool has_small_standby;
+static bool has_small_standby, begins_old;
 
-static const struct checker *const checkers[] = {&counters_checker,
-                                                 &slot_owners_checker,
-                                                 &health_checker,
-                                                 &neighbor_checker,
-                                                 &plans_checker,
-                                                 &transfers_checker,
-                                                 NULL};
+static const struct checker *const checkers[] = {
+    &counters_checker, &slot_owners_checker, &health_checker,    &neighbor_checker,
+    &plans_checker,    &transfers_checker,   &pipelines_checker, NULL};
 
 #define FOR_EACH_CHECKER(it, w)                                                                              \
     for (const struct checker *const *it = checkers; *it; it++)                                              \
         if (((w)->config.cluster || !(*it)->needs_cluster) &&                                                \
             ((w)->config.migrations || !(*it)->needs_migrations) &&                                          \
-            ((w)->transfers || !(*it)->needs_transfers))
+            ((w)->transfers || !(*it)->needs_transfers) && ((w)->pipelines || !(*it)->needs_pipelines))
 
 void world_fail(struct world *w, const char *fmt, ...) {
     va_list args;
@@ -133,8 +131,11 @@ static void start_server(struct world *w, int server, const struct machine *prim
         "--cluster-map", "", "--site",
         world_sites > 1 || has_small_standby ? world_site_name(site) : relays_site(), NULL};
     neighbor_leave_port(w, w->servers[server].port);
-    world_log(w, "server %d starts", w->servers[server].port);
+    old_release_starts = w->is_old[server];
+    world_log(w, "server %d starts%s", w->servers[server].port,
+              old_release_starts ? " with the old release" : "");
     machine_start(&w->servers[server], rng_next(&w->rng), primary, options);
+    old_release_starts = false;
 }
 
 /* After the first start, every other server is fenced even if it has lost its disk. */
@@ -373,6 +374,7 @@ struct world *world_create(uint64_t seed, struct world_config config) {
     for (int i = 0; i < w->server_count; i++) {
         int first = i - i % SHARD_SERVERS;
         machine_init(&w->servers[i], w->sim, HOST_FIRST_SERVER + (unsigned)i, 7000 + i);
+        w->is_old[i] = begins_old;
         w->servers[i].spills = machine_spills_with(seed);
         start_server(w, i, i == first ? NULL : &w->servers[first], false);
     }
@@ -398,6 +400,11 @@ struct world *world_create_with_standby(uint64_t seed, enum safeguards safeguard
 struct world *world_create_with_small_standby(uint64_t seed) {
     has_small_standby = true;
     return world_create(seed, (struct world_config){LEASES_ONLY, SHARDS_MAX, true, false});
+}
+
+struct world *world_create_old(uint64_t seed, struct world_config config) {
+    begins_old = true;
+    return world_create(seed, config);
 }
 
 static void log_server_state(const struct world *w, const struct machine *m) {
@@ -454,6 +461,6 @@ void world_destroy(struct world *w, char *failure) {
     sim_destroy(&w->sim);
     memcpy(failure, w->failure, sizeof(w->failure));
     mem_free(w);
-    has_small_standby = false;
+    has_small_standby = begins_old = false;
     world_sites = 1;
 }

@@ -61,6 +61,7 @@ struct world {
     struct sim_world *sim;
     struct machine servers[SERVERS_MAX]; /* shard by shard */
     struct slow_disk slow_disks[SERVERS_MAX];
+    bool is_old[SERVERS_MAX]; /* from its next start, the server is of the old release (planted_receipts.h) */
     int server_count;
     struct sentinel_host sentinels[2 * SENTINELS];
     int sentinel_count; /* those of a second site have the hosts after the servers */
@@ -93,6 +94,7 @@ struct world {
     struct slot_owners *slot_owners;         /* owned; NULL without cluster mode */
     struct plans *plans;                     /* owned; NULL without migrations */
     struct transfers *transfers;             /* owned; NULL until transfers_begin */
+    struct pipelines *pipelines;             /* owned; NULL until pipelines_begin */
     struct health *health;                   /* owned */
     struct neighbor *neighbor;               /* owned; NULL until it is needed */
 
@@ -102,6 +104,8 @@ struct world {
 
 /* Returns once the deployment is recorded and all clients are being answered. */
 struct world *world_create(uint64_t seed, struct world_config config);
+/* The same with servers of the old release. */
+struct world *world_create_old(uint64_t seed, struct world_config config);
 /* The same with one shard at two sites (standby.h). */
 struct world *world_create_with_standby(uint64_t seed, enum safeguards safeguards);
 /* Three shards without acks. The last sentinel and each shard's last server are at the second site. */
