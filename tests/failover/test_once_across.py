@@ -18,6 +18,7 @@ pytestmark = pytest.mark.fixed_slots
 
 AOF = (*CLUSTER_MODE, "--appendonly", "yes")
 TRANSFER = "return {redis.call('DECR', KEYS[1]), redis.call('INCR', KEYS[2])}"
+SHA = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"  # of "return 1"
 
 
 def start(sandbox, groups, older=(), release=None, tolerant=True):
@@ -243,6 +244,21 @@ def test_aborted_requests_are_repeated(sandbox, fault, victim):
     failing.kill()
 
 
+def test_an_unconfirmed_transaction_gets_its_reply(sandbox):
+    """The participant a is silent for so long that the coordinator gives up waiting."""
+    deployment = start(sandbox, {"a": 3, "b": 1}, tolerant=False)
+    (a, b), client = map(deployment.primary, "ab"), deployment.proxy.connect()
+    release = hold(b)
+    send_multi(client, [["INCR", key_on(deployment, group)] for group in "aab"])
+    wait_until_all_count([b], "transaction_commit_records", 1)
+    a.pause()
+    release()
+    wait_until(lambda: count(b, "transactions_unconfirmed"), "the coordinator has answered UNCONFIRMED")
+    deployment.set_down_after(1000, "a")
+    assert client.read() == [1, 2, 1]
+    a.kill()
+
+
 def test_a_lost_commit_record_doubles_nothing(sandbox):
     """The coordinator b has no replica, and starts again from a file that lacks the transaction, as after a power cut."""
     deployment = start(sandbox, {"a": 1, "b": 1})
@@ -269,19 +285,23 @@ def test_a_lost_commit_record_doubles_nothing(sandbox):
 @pytest.mark.parametrize(("words", "reply", "check", "found"), [
     (["SWAPDB", 0, 1], b"OK", ["DBSIZE"], 0),
     (["FLUSHDB"], b"OK", ["DBSIZE"], 0),
+    (["FLUSHALL"], b"OK", ["DBSIZE"], 0),
+    (["SCRIPT", "LOAD", "return 1"], SHA.encode(), ["SCRIPT", "EXISTS", SHA], [1]),
     (["FT.CREATE", "memos", "SCHEMA", "text", "TEXT"], b"OK", ["FT._LIST"], [b"memos"]),
     (["FUNCTION", "LOAD", "#!lua name=one\nredis.register_function('one', function() return 1 end)"], b"one", ["FCALL", "one", 1, "{x}"], 1),
     (["DEL", *range(20)], 20, ["DBSIZE"], 1),
-], ids=["SWAPDB", "FLUSHDB", "FT.CREATE", "FUNCTION", "DEL"])
+], ids=["SWAPDB", "FLUSHDB", "FLUSHALL", "SCRIPT", "FT.CREATE", "FUNCTION", "DEL"])
 def test_a_write_to_several_shards(sandbox, words, reply, check, found, has_run):
     deployment = start(sandbox, {"a": 3, "b": 1})
     primary, client = deployment.primary("a"), deployment.proxy.connect()
     client.run("MSET", *(word for key in range(20) for word in (key, "value")))
+    primary.run("CONFIG", "SET", "save", "3600 1")  # FLUSHALL then waits for its snapshot
     if has_run:
         hold(primary)
         dirty = primary.info("persistence")["rdb_changes_since_last_save"]
         client.send(*words)
-        wait_until(lambda: primary.info("persistence")["rdb_changes_since_last_save"] != dirty, "the primary has run it")
+        wait_until(lambda: primary.info("persistence")["rdb_changes_since_last_save"] != dirty or "cmdstat_script|load" in primary.info("commandstats"),
+                   "the primary has run it")
         offset = primary.info("replication")["master_repl_offset"]
         for replica in deployment.replicas("a"):
             wait_until(lambda r=replica: r.info("replication")["slave_repl_offset"] >= offset, "the replica has it")

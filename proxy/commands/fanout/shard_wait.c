@@ -22,9 +22,9 @@ struct shard_wait {
 bool shard_wait_applies(const struct request *part) {
     if (part->place != REQUEST_NO_PLACE || part->ops == NULL) return false;
     const struct client *c = part->whole->client;
-    unsigned id = part->spec->id;
+    bool is_about_scripts = part->spec->parent == CMD_SCRIPT && part->spec->id != CMD_SCRIPT_KILL;
     return c && topology_is_deployment(c->servers->map) &&
-           (part->spec->flags & COMMAND_WRITE || id == CMD_SCRIPT_LOAD || id == CMD_SCRIPT_FLUSH);
+           (part->spec->flags & COMMAND_WRITE || is_about_scripts);
 }
 
 static struct shard_wait *create(const struct upstream *u, struct request *part, bool is_private,

@@ -1,5 +1,6 @@
-/* A write for all shards outlasts a failover, and runs once on each shard. Its parts belong to shards, not to
- * slots, so they wait here and not in ordering/redirect.h. */
+/* A write for all shards outlasts a failover, and runs once on each shard. So does SCRIPT, which libraries
+ * send before their scripts. The parts belong to shards, not to slots, so they wait here and not in
+ * ordering/redirect.h. */
 #ifndef TORC_PROXY_SHARD_WAIT_H
 #define TORC_PROXY_SHARD_WAIT_H
 
