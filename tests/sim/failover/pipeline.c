@@ -2,6 +2,7 @@
 #include "tests/sim/failover/pipeline.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/slots/slots.h"
 #include "tests/sim/failover/client.h"
 #include "tests/sim/failover/operator.h"
 #include "tests/sim/failover/plans.h"
@@ -51,7 +52,7 @@ static struct pipeline_key *add_key(struct builder *b, bool is_list) {
 
 static struct history_step *add_step(struct builder *b, struct pipeline_request *r, struct pipeline_key *key,
                                      enum key_operation operation) {
-    r->histories[r->step_count] = &key->history;
+    r->slot = slots_of_key(slice_of(key->name));
     struct history_step *step = r->steps[r->step_count++] = &key->history.steps[key->history.count++];
     *step = (struct history_step){.operation = operation, .token = ++*b->last_token};
     return step;
@@ -296,10 +297,10 @@ static bool always_writes(enum key_operation operation) {
     return operation == OP_RPUSH || operation == OP_INCR || operation == OP_INCRBY || operation == OP_GETSET;
 }
 
-/* The proxy does not look into requests with several commands or keys. */
+/* The proxy compares slots, and does not look into requests with several commands or keys. */
 static bool may_overlap(const struct pipeline_request *r, const struct pipeline_request *later) {
     if (later->form == FORM_COMMAND && is_read(later->steps[0]->operation)) return false;
-    return r->form != FORM_COMMAND || later->form != FORM_COMMAND || r->histories[0] == later->histories[0];
+    return r->form != FORM_COMMAND || later->form != FORM_COMMAND || r->slot == later->slot;
 }
 
 bool pipeline_may_be_passed(const struct pipeline *p, unsigned request) {

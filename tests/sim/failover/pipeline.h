@@ -24,8 +24,8 @@ struct pipeline_request {
     enum { FORM_COMMAND, FORM_MULTI, FORM_SCRIPT, FORM_LMOVE, FORM_SPLIT_DEL, FORM_BLPOP } form;
     unsigned step_count;
     struct history_step *steps[REQUEST_STEPS_MAX]; /* in the histories of the pipeline's keys */
-    const struct history *histories[REQUEST_STEPS_MAX];
-    size_t text_end; /* in the pipeline's text */
+    unsigned slot;                                 /* of its last key */
+    size_t text_end;                               /* in the pipeline's text */
 };
 
 struct pipeline {
@@ -49,7 +49,7 @@ unsigned pipeline_reply_count(const struct pipeline *p);
 /* These take a whole reply, and return false if it has the wrong shape. */
 bool pipeline_take_reply(struct pipeline *p, struct slice reply);
 bool pipeline_take_job_reply(struct pipeline *p, struct slice reply);
-/* Whether the request may have changed nothing before a later one that may write its keys. If its reply is
+/* Whether the request may have changed nothing before a later one that may write its slots. If its reply is
  * lost, it has no receipt, and cannot run again (docs/internals/receipts.md). */
 bool pipeline_may_be_passed(const struct pipeline *p, unsigned request);
 
