@@ -503,6 +503,11 @@ static void send_to_coordinator(struct across *a) {
         end_early(a);
         return;
     }
+    /* The coordinator would seek that shard for two seconds, for each request of a waiting pipeline. */
+    if (c->outage_since_us && down_shard(a)) {
+        retry_because_down(a, a->down);
+        return;
+    }
     struct credentials *as = a->request.is_of_batch ? a->request.as : client_credentials(c);
     a->backend = u ? backend_coordinating(u, c->db, c->out.writer.proto, as, on_broken) : NULL;
     if (a->backend == NULL) {
