@@ -12,6 +12,7 @@ from lib import LEASE_S
 from lib.resp import encode
 
 from .clients import Action, Client, Delivery, Run, promptly, together
+from .failures import before_long_outage, resending, retried_in_outage, with_silent_primary
 from .history import Request
 from .known import Allowed
 
@@ -136,7 +137,8 @@ def during_sync(run: Run, work: Action) -> None:
 
 
 def with_crash(run: Run, work: Action, of_all: bool = True) -> None:
-    """A save begins at a drawn batch. When it is complete, all processes or one are killed in the midst of the work."""
+    """A save begins at a drawn batch. When it is complete, all processes or one are killed in the midst of the work.
+    The work goes on if all its proxies live."""
     is_due, batches_left = threading.Event(), itertools.count(run.rng.randrange(6), -1)
     victims = random.Random(run.rng.random())
 
@@ -150,11 +152,17 @@ def with_crash(run: Run, work: Action, of_all: bool = True) -> None:
         is_due.wait()
         began = time.monotonic_ns()
         run.target.save()
+        victim = None if of_all else run.target.draw_victim(victims)
+        if victim and run.target.is_sharded and victim not in run.target.entries:
+            run.failed_at = time.monotonic_ns()
+            run.target.kill_one(victim)
+            run.target.wait_for_recovery()
+            return
         run.has_ended = True
-        if of_all:
-            run.target.kill()
+        if victim:
+            run.target.kill_one(victim)
         else:
-            run.target.kill_one(victims)
+            run.target.kill()
         run.end()
         run.saved_between = began, time.monotonic_ns()
 
@@ -168,6 +176,7 @@ class Condition(NamedTuple):
     surround: Callable[[Run, Action], None] = lambda run, work: work()
     evicts: bool = False
     crashes: bool = False
+    needs_proxy: bool = False  # one Redis cannot hide this failure, so the control runs without it
 
 
 CONDITIONS = {
@@ -180,7 +189,11 @@ CONDITIONS = {
     "sync": Condition(LARGE, surround=during_sync),
     "stall": Condition(SMALL, into_stall),
     "crash": Condition(LARGE // 8, surround=with_crash, crashes=True),
-    "crash_of_one": Condition(LARGE // 8, surround=partial(with_crash, of_all=False), crashes=True),
+    "crash_of_one": Condition(LARGE // 32, resending, partial(with_crash, of_all=False), crashes=True),  # no reply is too large for a receipt
+    "silent": Condition(SMALL, resending, with_silent_primary, needs_proxy=True),
+    "returning": Condition(SMALL, resending, partial(with_silent_primary, returns=True), needs_proxy=True),
+    "retry": Condition(SMALL, retried_in_outage, needs_proxy=True),
+    "down": Condition(SMALL, surround=before_long_outage, needs_proxy=True),
     # Unread replies matter most where memory is short.
     "evicting_slow_reader": Condition(LARGE, read_slowly, evicts=True),
     "evicting_pipeline": Condition(SMALL, in_long_pipeline, evicts=True),

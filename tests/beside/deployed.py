@@ -7,9 +7,10 @@ from typing import NamedTuple
 
 import redis
 
-from lib import TIMEOUT_S, wait_until
+from lib import TIMEOUT_S
+from lib.failures import kill
 from lib.file_deployment import running_in
-from lib.stops import have_ended, parent_of
+from lib.stops import parent_of
 
 
 class Child(NamedTuple):
@@ -39,14 +40,6 @@ class Child(NamedTuple):
 
 def children_in(folder: pathlib.Path, host: str, proxy_port: int, password: str | None = None) -> list[Child]:
     return [Child(folder, name, host, int(name.partition("-")[2] or proxy_port), password) for name in sorted(running_in(folder))]
-
-
-def kill(pids: Sequence[int]) -> None:
-    """None of them sees another one end."""
-    for number in signal.SIGSTOP, signal.SIGKILL:
-        for pid in pids:
-            os.kill(pid, number)
-    wait_until(lambda: have_ended(*pids), "the killed processes have ended")
 
 
 def kill_with_parents(children: Sequence[Child]) -> None:

@@ -14,7 +14,7 @@ from lib import Sandbox
 from lib.nodes import Node
 
 from .clients import SECOND_PREFIX, Ended, Run, together
-from .conditions import CONDITIONS, FULL_CACHE, add_bystander, add_filler
+from .conditions import CONDITIONS, FULL_CACHE, Condition, add_bystander, add_filler
 from .history import Request, Undecided, unexplained
 from .known import KNOWN, Allowed
 from .model import SPECS, WHOLE_READS, keys_of
@@ -39,7 +39,8 @@ class Case(NamedTuple):
 
 
 DEPLOYMENTS = [name for name, row in TARGETS.items() if row.is_deployment]
-SERVER_COLUMNS = list(WORKS), [name for name in CONDITIONS if name != "crash_of_one"], [name for name in TARGETS if name not in DEPLOYMENTS]
+SERVER_CONDITIONS = [name for name, condition in CONDITIONS.items() if name != "crash_of_one" and not condition.needs_proxy]
+SERVER_COLUMNS = list(WORKS), SERVER_CONDITIONS, [name for name in TARGETS if name not in DEPLOYMENTS]
 CASES = [Case(*names) for names in itertools.product(*SERVER_COLUMNS)]
 
 
@@ -113,6 +114,8 @@ def read_final_data(run: Run) -> list[Request]:
 def perform(sandbox: Sandbox, start: Start, program: str, case: Case, seed: str) -> Outcome:
     condition = CONDITIONS[case.condition]
     target = start(sandbox, program, FULL_CACHE if condition.evicts else ())
+    if condition.needs_proxy and not target.is_sharded:
+        condition = Condition(condition.data_bytes)
     run = Run(target, f"{seed}/{case}", condition.data_bytes, condition.deliver)
     outcome, is_done = Outcome(run.violations), threading.Event()
     final_reads: list[Request] = []
@@ -122,7 +125,8 @@ def perform(sandbox: Sandbox, start: Start, program: str, case: Case, seed: str)
             with contextlib.suppress(Ended):
                 if condition.evicts:
                     add_filler(run)
-                add_bystander(run)
+                if not condition.needs_proxy:  # its wait would hold all batches back until the failure is over
+                    add_bystander(run)
                 condition.surround(run, lambda: WORKS[case.work](run))
             with contextlib.suppress(Ended):
                 final_reads.extend(read_final_data(run))
@@ -143,6 +147,8 @@ def perform(sandbox: Sandbox, start: Start, program: str, case: Case, seed: str)
         client.connection.close()
     for name, count in collections.Counter(() if run.allows(Allowed.TIMING) else run.repeats).items():
         outcome.figures["repeats of " + name] = Figure(count, REPEATS_FLOOR)
+    # A watch ends with its server, as on Redis.
+    run.history[:] = [request for request in run.history if request.replies is not None or request.ended < run.failed_at]
     if final_reads and (evidence := unexplained_with(*final_reads)):
         is_loss = run.saved_between and not unexplained_with()
         outcome.violations.append(("loss" if is_loss else "order", evidence))

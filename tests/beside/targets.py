@@ -9,11 +9,12 @@ from typing import NamedTuple
 
 import yaml
 
-from lib import TIMEOUT_S, Sandbox, wait_until
+from lib import TIMEOUT_S, Sandbox, succeeds, wait_until
+from lib.failures import Shard, kill, shards_of
 from lib.file_deployment import FileDeployment
 from lib.nodes import Node, Server
 
-from .deployed import Child, children_in, kill, kill_with_parents
+from .deployed import Child, children_in, kill_with_parents
 from .known import Allowed, allowed_with
 
 DOWN_AFTER_MS = 10000  # neither a stall nor a busy machine must cause a failover
@@ -54,9 +55,12 @@ class Target:
         for node in (*self.serving, *self.replicas):
             node.kill()
 
-    def kill_one(self, _rng: random.Random) -> None:
+    def draw_victim(self, _rng: random.Random) -> Node:
         """Only for the control, which is one process."""
-        self.kill()
+        return self.entries[0]
+
+    def kill_one(self, victim: Node) -> None:
+        victim.kill()
 
     def start(self) -> None:
         for node in (*self.serving, *self.replicas):
@@ -118,8 +122,20 @@ class Deployed(Target):
     def kill(self) -> None:
         kill_with_parents(self.children)
 
-    def kill_one(self, rng: random.Random) -> None:
-        kill([rng.choice(self.primaries if rng.random() < 0.7 else self.children).pid])
+    def draw_victim(self, rng: random.Random) -> Node:
+        return rng.choice(self.primaries if rng.random() < 0.7 else self.children)
+
+    def kill_one(self, victim: Node) -> None:
+        kill([victim.pid])
+
+    def shards(self) -> list[Shard]:
+        return shards_of(self.named("sentinel")[0].client())
+
+    def wait_for_recovery(self) -> None:
+        wait_until(lambda: all(succeeds(sentinel.client().ping) for sentinel in self.named("sentinel")), "the sentinels run")
+        for shard in self.shards():
+            shard.wait_until_whole()
+        self.find_roles()
 
     def start(self) -> None:
         """Requests that have outlived the crash must end before the data is read."""

@@ -15,15 +15,18 @@ from lib import ROUNDS, Network, Sandbox
 # These pairs are cheap, and the most likely to show a wrong order.
 ALWAYS = list(itertools.product(["locks", "databases", "messages", "tracking", "drawn"], ["timeout", "stall"]))
 CRASHES = [name for name, condition in CONDITIONS.items() if condition.crashes]
+FAILURES = [name for name, condition in CONDITIONS.items() if condition.needs_proxy]
 
 
 def covering_set(seed, target):
     """Each round has every condition once, and every work at least once. As many rounds as there are works have all pairs."""
     works = random.Random(f"{seed}/{target}").sample(list(WORKS), len(WORKS))
     pairs = {(works[(i + turn) % len(works)], condition) for turn in range(ROUNDS) for i, condition in enumerate(CONDITIONS)}
-    pairs.update(ALWAYS, itertools.product(WORKS, CRASHES) if target in ("up", "machines") else ())
-    cases = sorted(Case(*pair, target) for pair in pairs)
-    return sorted(cases, key=lambda case: (case.condition in CRASHES, CONDITIONS[case.condition].evicts))
+    pairs.update(ALWAYS)
+    if target in ("up", "machines"):
+        pairs.update(itertools.product(WORKS, CRASHES), itertools.product(["shared"], FAILURES))
+    cases = sorted(Case(work, condition, target) for work, condition in pairs if target != "sentinel" or condition not in FAILURES)
+    return sorted(cases, key=lambda case: (case.condition in CRASHES + FAILURES, CONDITIONS[case.condition].evicts))
 
 
 def pytest_generate_tests(metafunc):
@@ -75,5 +78,5 @@ def test_case(sandbox, redis_server, reused, case, seed):
     except BaseException as outcome:
         reused.close(keeps_folder=not isinstance(outcome, pytest.skip.Exception))
         raise
-    if case.condition in CRASHES:
+    if case.condition in CRASHES + FAILURES:  # each further restart of a server would begin later
         reused.close()

@@ -2,6 +2,7 @@
 
 It keeps about `run.data_bytes` of data, and sends its main requests with `batch`. It checks only what the history does not show."""
 import collections
+import math
 import time
 from collections.abc import Callable
 from functools import partial
@@ -226,6 +227,7 @@ def tracking(run: Run) -> None:
                 invalidate(reader)
 
     def check(reader: Client, truth: dict[bytes, bytes | None], may_be_late: bool) -> None:
+        may_be_late |= run.allows(Allowed.INVALIDATION) and run.failed_at < math.inf
         invalidate(reader)
         while stale := [key for key, value in truth.items() if copies[reader].get(key, value) != value]:
             if not may_be_late:
