@@ -218,7 +218,7 @@ void recovery_begin(struct backend *b, const struct recovery *recovery) {
     if (was_sent(b, r)) give_name(b, r);
     if (was_sent(b, r) && !b->understands[VERB_SENDER])
         old_receipts_format(b, r, q->old_name);
-    else if (b->has_refused_repeat && !b->understands[VERB_SENDER])
+    else if (b->has_refused_repeat && !b->understands[VERB_SENDER] && (b->received || b->sender == 0))
         r->losses = REQUEST_LOSSES_MAX;
     if (q->was_lost) {
         buf_printf(&q->error, "-" BACKEND_LOST_ERROR "\r\n", u->shard, u->at, b->why_closed);
