@@ -309,10 +309,19 @@ static void crash_during_repeats(const struct victim *v) {
     crash(v, v->first, END_KILLED);
 }
 
+/* The second successor would miss the end of a move, and keep the keys that its shard has given away. */
+static void pause_moves(struct world *w) {
+    if (w->plans == NULL) return;
+    plans_end(w);
+    world_run(w, 50000); /* for a plan that is on its way to a sentinel */
+    AWAIT(w, !move_plan_is_active(&sim_sentinel_record(w->sentinels[0].process)->plan));
+}
+
 /* Returns whether the second successor has pushes that the first one lacked, and that are still unanswered
  * after the proxy has begun to repeat them. Their slots may move away before the proxy reaches it. */
 static bool return_first_attempts(const struct victim *v, int64_t delay_us) {
     struct world *w = v->w;
+    pause_moves(w);
     promote_replica_without_writes(v);
     unsigned common = pipelines_unanswered_pushes(w, v->first);
     if (w->failure[0] || pipelines_unanswered_pushes(w, v->second) <= common) return false;
@@ -322,6 +331,7 @@ static bool return_first_attempts(const struct victim *v, int64_t delay_us) {
     reconnect(v, v->second);
     world_cut_both(w, HOST_PROXY, host_of(v, v->second));
     AWAIT(w, world_primary(w, v->shard) == v->second);
+    if (w->plans) plans_begin(w);
     if (w->plans && random_below(w, 2)) plans_await(w, MOVE_DROP, true);
     reconnect(v, v->second);
     pipelines_await_service(w);
