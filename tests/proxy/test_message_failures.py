@@ -104,6 +104,24 @@ def test_the_next_primary_delivers_what_a_proxy_has_missed(sandbox, groups, how)
     assert idle.run("PING")[0] == b"pong"
 
 
+def test_a_former_primary_that_returns_late_is_no_gap(sandbox):
+    """The proxy has given up its downlink, and opened another. There the server still resumes its own term."""
+    deployment, far = start(sandbox, {"one": 2})
+    listener = listen(deployment, far, "SUBSCRIBE", "news")
+    old = fail(deployment, "one", "pause")
+    deployment.proxy.client().publish("news", 0)
+    expect(listener, [0])
+    far.run("CONFIG", "SET", "request-timeout", 500)
+    wait_until(lambda: "%s is left out" % old.address in far.log(), "the proxy has closed its connections to the former primary")
+    far.run("CONFIG", "SET", "request-timeout", 60000)
+    with deployment.sentinels[0].paused():
+        old.resume()
+        wait_until(lambda: "%s is taken in again" % old.address in far.log(), "the proxy has reached the former primary")
+    deployment.wait_until_healthy()
+    deployment.proxy.client().publish("news", 1)
+    expect(listener, [1])
+
+
 def test_a_subscriber_waits_through_a_long_outage(sandbox):
     deployment, far = start(sandbox, {"one": 1})
     listener, server = listen(deployment, far, "PSUBSCRIBE", "n*"), deployment.primary("one")

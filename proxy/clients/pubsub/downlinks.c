@@ -130,13 +130,16 @@ static bool take_next(struct downlink *d, struct slice push) {
     return true;
 }
 
-/* A position within the server's own term means that this thread was cut off from a living primary. */
+/* A position within the server's own term means that this thread was cut off from a living primary.
+ * A former primary that returns from a stall still resumes its old term, which says nothing. */
 static void resume(struct downlink *d, uint64_t complete_from, uint64_t term_start, uint64_t since) {
     struct shard_position *p = d->position;
+    const struct upstream *successor = d->backend ? d->backend->upstream->primary : NULL;
+    if (term_start < p->term_start && successor && successor->push_conn) return;
     merge_drop_uncertain(&d->downlinks->merge, d->shard);
     uint64_t from = first_missing(d);
     bool has_gap = from && (from < complete_from || p->number >= term_start);
-    *p = (struct shard_position){.number = has_gap || from == 0 ? since : from};
+    *p = (struct shard_position){.number = has_gap || from == 0 ? since : from, .term_start = term_start};
     if (has_gap) d->downlinks->report_gap(d->downlinks->merge.owner, d->shard);
 }
 

@@ -22,6 +22,7 @@
 struct shard_position {
     uint64_t number;        /* it has all below this one; 0: the shard's primary does not number them */
     uint64_t first_dropped; /* but for these, of transactions that had not ended; 0: none */
+    uint64_t term_start;    /* of the latest primary that has resumed */
     bool is_interrupted;    /* the primary's downlink was lost, and no primary has resumed since */
 };
 
