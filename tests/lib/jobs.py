@@ -3,7 +3,8 @@
 Each program is a producer: for the line "100 300" on its input, it enqueues the jobs 100 to 299. It then prints "added 300".
 With the argument "work" it is a worker. A job appends its number to the file $DONE.
 
-Workers are tuned for speed. With $REALISTIC they run as their library does by default, and each job takes a moment."""
+Workers are tuned for speed. With $REALISTIC they run as their library does by default, and each job takes a moment.
+Celery puts $KEY_PREFIX before its keys."""
 import subprocess
 import sys
 
@@ -24,7 +25,7 @@ class Jobs:
 
     def __init__(self, sandbox, name, address, **env):
         self.sandbox, self.name, self.count = sandbox, name, 0
-        self.file = sandbox.folder / f"done-{name}-{address}"
+        self.file = sandbox.folder / ("done-" + sandbox.unique_name("producer"))
         self.file.touch(exist_ok=False)
         self.env = {"REDIS_URL": f"redis://{address}/0", "DONE": str(self.file), "PYTHONDONTWRITEBYTECODE": "1",
                     "NODE_PATH": str(javascript.PACKAGES), **env}

@@ -9,6 +9,8 @@ REALISTIC = "REALISTIC" in os.environ
 app = Celery("drain", broker=os.environ["REDIS_URL"])
 if not REALISTIC:
     app.conf.update(task_acks_late=True, task_ignore_result=True, broker_transport_options={"visibility_timeout": 5})
+if "KEY_PREFIX" in os.environ:
+    app.conf.broker_transport_options["global_keyprefix"] = os.environ["KEY_PREFIX"]
 
 
 @app.task(name="record")
