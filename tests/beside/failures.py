@@ -158,8 +158,8 @@ def before_long_outage(run: Run, work: Action) -> None:
     roles = "mixer", "neighbour", "leaver", "worker", "worker", "worker", "auditor"
     mixer, neighbour, leaver, hasty, patient, tireless, auditor = (run.client(role, database=1) for role in roles)
     shard = run.rng.choice([shard for shard in run.target.shards() if not shard.owns(SLOT_0_KEY)])
-    (lost, queue), healthy = keys_on(shard, True, 2), keys_on(shard, False, 14)
-    counts, steps = {lost: None}, []
+    (lost, abandoned, queue), healthy = keys_on(shard, True, 3), keys_on(shard, False, 14)
+    counts, steps = {lost: None, abandoned: None}, []
 
     def counter(count: bytes | None = b"1") -> str:
         counts[key := next(healthy)] = count
@@ -173,7 +173,7 @@ def before_long_outage(run: Run, work: Action) -> None:
         run.wait_for_arrival()
         began_s = time.monotonic()
         tireless.connection.send("BLPOP", queue, 0)
-        leaver.connection.socket.sendall(encode(("INCR", lost)) + encode(("EVAL", COUNT, 1, counter(None))))
+        leaver.connection.socket.sendall(encode(("INCR", abandoned)) + encode(("EVAL", COUNT, 1, counter(None))))
         run.wait_for_arrival()
         leaver.connection.close()
         together(*(partial(expect, client, began_s, FAILS_AFTER_S, (("GET", lost), "CLUSTERDOWN")) for client in veterans),
