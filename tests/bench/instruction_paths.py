@@ -139,6 +139,14 @@ def with_aof(sandbox: Sandbox) -> Figures:
     yield from start_server(sandbox, "--appendonly", "yes").count(["SET", "SET with a TTL", "HSET"], 4 * PIPELINE)
 
 
+def with_receipts(sandbox: Sandbox) -> Figures:
+    """A server with an append-only file, on a connection that is numbered like a proxy's."""
+    client = start_server(sandbox, "--appendonly", "yes")
+    client.connection.run("CLIENT", "CAPA", "torc-sender", "1 1")
+    yield from client.count(["SET", "GET"], 1)
+    yield from client.count(["SET", "GET"])
+
+
 def proxy(sandbox: Sandbox) -> Figures:
     """Only the proxy is counted."""
     deployment = Deployment(sandbox, dict.fromkeys("ab", 1), sentinels=1, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE,
@@ -162,4 +170,5 @@ def bytes_per_key(sandbox: Sandbox) -> Figures:
 
 
 Part = Callable[[Sandbox], Figures]
-PARTS: dict[str, Part] = {"server": plain, "hash slots": with_slots, "AOF": with_aof, "proxy": proxy}
+PARTS: dict[str, Part] = {"server": plain, "hash slots": with_slots, "AOF": with_aof, "receipts": with_receipts,
+                          "proxy": proxy}
