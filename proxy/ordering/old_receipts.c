@@ -17,7 +17,7 @@ static bool takes_name(const struct backend *b, const struct request *r) {
 
 void old_receipts_format(const struct backend *b, const struct request *r, char name[OLD_RECEIPTS_NAME_MAX]) {
     snprintf(name, OLD_RECEIPTS_NAME_MAX, "%" PRIx64 ".%" PRIx64 " %" PRIu64, b->sender,
-             backend_is_private(b) ? 0 : (uint64_t)request_whole(r)->client->id, r->number);
+             backend_is_private(b) ? 0 : (uint64_t)request_whole(r)->client->id, r->old_number);
 }
 
 /* The verb counts as a part of `r`, so that a halt never puts it before another request (halts.c). */
@@ -27,7 +27,7 @@ void old_receipts_name(struct backend *b, struct request *r) {
     char name[OLD_RECEIPTS_NAME_MAX];
     verb->whole = r->whole ? r->whole : r;
     verb->place = r->place;
-    r->number = b->requests + 2; /* which it is about to get */
+    r->old_number = b->requests + 1;
     r->old_sender = (uint32_t)b->sender;
     r->piece = NULL; /* half a reply could not be taken back */
     old_receipts_format(b, r, name);

@@ -14,7 +14,7 @@ void old_receipts_name(struct backend *b, struct request *r);
 static inline void old_receipts_extend(struct request *exec, const struct request *multi) {
     if (likely(multi->old_sender == 0)) return;
     exec->old_sender = multi->old_sender;
-    exec->number = multi->number;
+    exec->old_number = multi->old_number;
 }
 /* Whether `r`, which was sent on `b`, has a name there. */
 bool old_receipts_cover(const struct backend *b, const struct request *r);
