@@ -82,6 +82,7 @@ static bool has_cursor(const struct request *r) {
 static void note_write(struct backend *b, struct request *r) {
     if (r->spec && r->spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE))
         r->ops->writes(r, b->upstream->bit);
+    if (unlikely(b->unconfirmed_us == 0)) b->unconfirmed_us = io_now_us(b->upstream->thread->io);
     if (unlikely(b->requests - b->confirmed_requests > UNCONFIRMED_MAX ||
                  b->received_bytes > UNCONFIRMED_BYTES_MAX))
         b->owes_confirmation = b->understands[VERB_SENDER];

@@ -187,15 +187,33 @@ static void decide_on_names(struct backend *b) {
 }
 
 /* It comes before a request, not behind the last one, which may block. */
-static void confirm_replies(struct backend *b) {
+static void confirm_replies(struct backend *b, void (*done)(struct request *r)) {
+    struct thread *t = b->upstream->thread;
     uint64_t first = b->first ? b->first->number : b->requests + 1;
     if (b->first_postponed && b->first_postponed->number < first) first = b->first_postponed->number;
     b->owes_confirmation = false;
     b->confirmed_requests = b->requests;
     b->received_bytes = 0;
+    b->unconfirmed_us = first > b->requests && list_empty(&b->doubts) ? 0 : io_now_us(t->io);
     if (list_empty(&b->doubts))
-        send_verb(b, request_new(b->upstream->thread, NULL, request_ignore, NULL), VERB_RECEIVED, "%" PRIu64,
-                  first - 1);
+        send_verb(b, request_new(t, NULL, done, b), VERB_RECEIVED, "%" PRIu64, first - 1);
+}
+
+static void give_back(struct request *r) {
+    backend_give_back(r->owner);
+}
+
+bool backend_confirm_when_idle(struct backend *b) {
+    bool is_spare = list_linked(&b->spare);
+    if (b->unconfirmed_us == 0 || !b->understands[VERB_SENDER] || !list_empty(&b->doubts)) return false;
+    if (b->first || (backend_is_private(b) && !is_spare)) {
+        b->owes_confirmation = true;
+        return false;
+    }
+    list_remove(&b->spare);
+    b->upstream->spare_count -= is_spare;
+    confirm_replies(b, is_spare ? give_back : request_ignore);
+    return true;
 }
 
 /* Another shard has no receipt of the earlier attempt, so it may get the request only while the primary that
@@ -223,7 +241,7 @@ static void tell_name(struct backend *b, struct request *r) {
 }
 
 bool backend_prepare(struct backend *b, struct request *r) {
-    if (b->owes_confirmation) confirm_replies(b);
+    if (b->owes_confirmation) confirm_replies(b, request_ignore);
     if (r->flags & REQUEST_NEEDS_SHARE && !prepare_share(b, r)) return false;
     if (r->name) tell_name(b, r);
     if (b->names_requests) b->upstream->traffic->names_request(b, r);

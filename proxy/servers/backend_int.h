@@ -35,6 +35,9 @@ void backend_offer_memory(struct backend *b);
 /* The same for a private connection that has been given back. Returns true if it has asked the server, whose
  * reply gives the connection back again. */
 bool backend_offer_memory_when_idle(struct backend *b);
+/* Lets the server drop its receipts, which may hold deleted values. Returns whether that is sent now, and not
+ * with the next request. A spare is then given back once the server has answered. */
+bool backend_confirm_when_idle(struct backend *b);
 /* Call before a request with REQUEST_NEEDS_SHARE or REQUEST_NAMED is sent, and if b->owes_confirmation
  * or b->names_requests.
  * Returns false if `r` is a script that must not run there. It is then replaced with one that only fails, so

@@ -18,6 +18,7 @@
 #define SPARE_US   10000000 /* and so is one with BACKEND_IS_TEMPORARY */
 #define SURPLUS_US 2000000  /* and any other spare, while there are more than FEW_SPARES */
 #define FEW_SPARES 16
+#define CONFIRM_US 1000000 /* after this long, the server is told that it may drop a receipt */
 #define SILENT_US  15000000 /* a living server may be silent so long: three times a script before BUSY */
 #define STALLED_US 500000   /* fresh reads leave a replica that is silent for this long */
 
@@ -195,6 +196,7 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
     if (b->has_refused_repeat) backend_close(b, "it cannot tell whether a request has run");
     if (!is_awaited(b, b->first_postponed, now_us, timeout_us))
         expire_from(b, b->first_postponed, now_us, timeout_us);
+    if (b->state == BACKEND_UP && now_us - b->unconfirmed_us > CONFIRM_US) backend_confirm_when_idle(b);
     if (b->first == NULL) {
         bool is_in_use = b->first_postponed || (backend_is_private(b) && !list_linked(&b->spare));
         if (!is_in_use && is_needless(b, now_us)) backend_close(b, "it is not needed any more");

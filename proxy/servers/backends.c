@@ -97,8 +97,9 @@ static void keep_spare(struct backend *b) {
     struct upstream *u = b->upstream;
     b->used_us = io_now_us(u->thread->io);
     list_prepend(&u->spares, &b->spare);
-    if (++u->spare_count > SPARE_MAX)
-        backend_close(LIST_OWNER(u->spares.prev, struct backend, spare), "it is not needed any more");
+    struct backend *oldest = LIST_OWNER(u->spares.prev, struct backend, spare);
+    if (++u->spare_count > SPARE_MAX && !backend_confirm_when_idle(oldest))
+        backend_close(oldest, "it is not needed any more");
 }
 
 void backend_give_back(struct backend *b) {

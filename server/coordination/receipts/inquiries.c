@@ -44,7 +44,14 @@ static bool take_received(struct inquiries *q, struct call *call) {
     const struct numbering *n = call->session->numbering;
     uint64_t received;
     if (n == NULL || !parse_numbers(call->argv[3], &received, 1) || received >= n->number) return false;
+    size_t bytes = q->table.bytes;
     receipt_sender_release(&q->table, n->sender, received);
+    const struct keyspace *ks = call->keyspace;
+    if (q->table.bytes == bytes || !n->sender->is_data || ks->follows || ks->frozen || exec_has_yielded(q->exec))
+        return true;
+    /* The replicas free that memory too, even if no write follows. */
+    receipt_table_mention(&q->table, n->sender);
+    numbered_end_run(q->exec);
     return true;
 }
 
