@@ -90,9 +90,9 @@ struct request {
     struct request *behind; /* next in its backend's queue */
     struct client *client;  /* used by client modules only; NULL: none, or it has left */
     struct request
-        *whole;      /* of a part: the request in the client's queue, valid until the part is answered */
-    uint64_t serial; /* grows with each request of the thread; never 0 */
-    uint64_t number; /* among the requests of its backend, from 1 */
+        *whole;          /* of a part: the request in the client's queue, valid until the part is answered */
+    uint64_t serial;     /* grows with each request of the thread; never 0 */
+    uint64_t number;     /* among the requests of its backend, from 1 */
     uint64_t old_number; /* in its name of release 0.5.0, which a halt does not change */
     struct request_name *name; /* owned; NULL unless a reply to it was lost */
     const struct command_spec *spec;

@@ -103,7 +103,7 @@ struct backend {
     /* Receipts (ordering/recovery.h). They apply if it understands VERB_SENDER. */
     uint64_t sender, requests;                   /* its id; the number of its latest request */
     uint64_t confirmed_requests, received_bytes; /* at the latest VERB_RECEIVED; since then */
-    int64_t unconfirmed_us;  /* since when a write may be unconfirmed; 0: none is */
+    int64_t unconfirmed_us;                      /* since when a write may be unconfirmed; 0: none is */
     bool owes_confirmation;
     bool names_requests;                 /* its server has the receipts of release 0.5.0 instead */
     bool has_repeat, has_refused_repeat; /* a named request was queued; it must not be sent here */

@@ -18,7 +18,7 @@
 #define SPARE_US   10000000 /* and so is one with BACKEND_IS_TEMPORARY */
 #define SURPLUS_US 2000000  /* and any other spare, while there are more than FEW_SPARES */
 #define FEW_SPARES 16
-#define CONFIRM_US 1000000 /* after this long, the server is told that it may drop a receipt */
+#define CONFIRM_US 1000000  /* after this long, the server is told that it may drop a receipt */
 #define SILENT_US  15000000 /* a living server may be silent so long: three times a script before BUSY */
 #define STALLED_US 500000   /* fresh reads leave a replica that is silent for this long */
 

@@ -83,9 +83,8 @@ static void expire_generic(struct call *call, int64_t base_ms, int64_t unit_ms) 
         unit_journal(call, del, 2);
         key_changed(call, &ref, NOTIFY_GENERIC, "del");
     } else {
-        key_set_deadline(call, &ref, when);
+        key_change_deadline(call, &ref, when);
         journal_deadline(call, when);
-        key_changed(call, &ref, NOTIFY_GENERIC, "expire");
         close_key(call, &ref);
     }
     resp_int(call->reply, 1);
@@ -137,8 +136,7 @@ static void cmd_persist(struct call *call) {
         resp_int(call->reply, 0);
         return;
     }
-    key_set_deadline(call, &ref, ENTRY_NO_DEADLINE);
-    key_changed(call, &ref, NOTIFY_GENERIC, "persist");
+    key_change_deadline(call, &ref, ENTRY_NO_DEADLINE);
     close_key(call, &ref);
     resp_int(call->reply, 1);
 }

@@ -1,6 +1,8 @@
 /* See numbered.h. A request gets a receipt if it has changed something, or if it is a further attempt. So
  * does a write that changed nothing, if its reply is small. Any other is only noted among the unsent reads.
- */
+ *
+ * Sessions are read with a renewal of their time to live. That can run again, and changes no value. So it
+ * gives no long reply a receipt, which would write the session to the stream and the file at each read. */
 #include "server/exec/numbered.h"
 #include "common/base/mem.h"
 #include "common/commands/keys.h"
@@ -146,6 +148,11 @@ static inline uint64_t changes_of(const struct keyspace *ks) {
     return ks->dirty + ks->unit.effects + ks->unit.journal_position + ks->unit.stream_position;
 }
 
+/* It grows with every change but a renewal of a key's time to live. */
+static inline uint64_t others_of(const struct keyspace *ks) {
+    return ks->dirty + ks->unit.effects - ks->unit.renewals;
+}
+
 /* Any other command may begin a snapshot, or write to the stream by itself, so it has a run of its own. */
 static inline bool may_share_run(const struct command_spec *spec) {
     return spec->key_spec_count || spec->id == CMD_EXEC || spec->id == CMD_MULTI || spec->acl & ACL_PUBSUB;
@@ -165,6 +172,8 @@ inline bool numbered_before(struct exec *x, struct session *s, const struct comm
     n->has_own_run = !may_share_run(spec);
     if (unlikely(n->has_own_run)) numbered_end_run(x);
     n->changes_before = changes_of(x->keyspace);
+    n->others_before = others_of(x->keyspace);
+    n->renewals_before = x->keyspace->unit.renewals;
     if (spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE) || n->runs_commands || spec->sub_count)
         x->keyspace->unit.encloses = true;
     return true;
@@ -193,17 +202,19 @@ static inline void after_reply(struct exec *x, const struct call *call) {
     if (unlikely(len == 0 || len > SIZE_MAX / 2)) return; /* the connection is closing */
     const uint64_t *hashes = hashes_of(call, &count);
     bool has_changed = n->may_write && changes_of(x->keyspace) != n->changes_before;
+    bool has_only_renewed = has_changed && unlikely(x->keyspace->unit.renewals != n->renewals_before) &&
+                            others_of(x->keyspace) == n->others_before;
     if (has_changed) {
         const struct unsent_read *oldest = unsent_reads_trim(&n->reads, sent_position(s));
         n->sender->passed = (oldest ? oldest->number : n->number) - 1;
         for (size_t i = 0; oldest && i < count; i++)
-            unsent_reads_take(&n->reads, hashes[i], keep_read, &(struct reader){x, s});
+            unsent_reads_take(&n->reads, hashes[i], has_only_renewed, keep_read, &(struct reader){x, s});
     }
     if (unlikely(n->repeat.at == n->number)) {
         if (!x->keyspace->follows && !x->keyspace->frozen && !x->yield.suspended)
             keep(x, s, receipt_sender_get(x->receipts, n->repeat.name.sender), n->repeat.name.number,
                  n->reply_start, len);
-    } else if (has_changed) {
+    } else if (has_changed && !(has_only_renewed && len > UNSENT_READ_SHORT_BYTES)) {
         keep(x, s, n->sender, n->number, n->reply_start, len);
     } else if (n->may_write && count && len <= RECEIPT_SMALL_BYTES && !s->reply.discards) {
         struct slice reply = read_output(x, s, n->reply_start, len);

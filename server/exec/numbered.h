@@ -33,7 +33,7 @@ struct numbering {
     uint64_t rewritten; /* replies before this one may have been replaced */
     struct unsent_reads reads;
     /* Of the running request: */
-    uint64_t reply_start, changes_before;
+    uint64_t reply_start, changes_before, others_before, renewals_before;
     bool may_write, has_own_run;
     bool runs_commands; /* it is an EXEC or a script */
     struct buf hashes;  /* of its keys, unless the batch has them all */

@@ -38,15 +38,17 @@ void unsent_reads_grow(struct unsent_reads *u, uint64_t sent) {
     unsent_reads_deinit(&old);
 }
 
-void unsent_reads_take(struct unsent_reads *u, uint64_t hash,
+void unsent_reads_take(struct unsent_reads *u, uint64_t hash, bool only_renews,
                        void (*visit)(void *arg, const struct unsent_read *read), void *arg) {
     uint32_t end = u->end;
     if (u->first == end) return;
     for (uint32_t i = at(u, hash)->newest; i - u->first < end - u->first; end = i, i = at(u, i)->previous) {
         struct unsent_read *read = at(u, i);
         if (read->hash != hash) continue;
-        if (read->len == 0) return; /* an earlier write has taken it, and all before it */
-        visit(arg, read);
-        read->len = 0;
+        /* An earlier write has seen it, and all before it. */
+        if (read->len == 0 || (only_renews && read->was_renewed)) return;
+        if (!only_renews || read->len <= UNSENT_READ_SHORT_BYTES) visit(arg, read);
+        read->was_renewed = true;
+        if (!only_renews) read->len = 0;
     }
 }

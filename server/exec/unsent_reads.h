@@ -8,12 +8,15 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define UNSENT_READ_SHORT_BYTES 256
+
 struct unsent_read {
     uint64_t number, hash; /* of the request, and of one of its keys */
     uint64_t start;        /* of its reply, in all output of the connection */
     uint32_t len;
     uint32_t previous; /* the position of the one before it in its bucket */
     uint32_t newest;   /* that of the last one in the bucket that has this entry's index */
+    bool was_renewed;
 };
 
 /* A ring that is also a hash table. Positions only grow, and may wrap. Zero-initialised is empty. */
@@ -39,12 +42,14 @@ static inline void unsent_reads_add(struct unsent_reads *u, uint64_t number, uin
     read->hash = hash;
     read->start = start;
     read->len = len;
+    read->was_renewed = false;
     read->previous = bucket->newest;
     bucket->newest = u->end++;
 }
 
-/* Calls `visit` for each one with this hash that no earlier call has visited. */
-void unsent_reads_take(struct unsent_reads *u, uint64_t hash,
+/* Calls `visit` for each one with this hash that no earlier call has visited. A write that
+ * `only_renews` the key visits only short replies, as that to TTL. */
+void unsent_reads_take(struct unsent_reads *u, uint64_t hash, bool only_renews,
                        void (*visit)(void *arg, const struct unsent_read *read), void *arg);
 
 #endif

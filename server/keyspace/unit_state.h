@@ -52,6 +52,7 @@ struct sink_list {
 
 struct unit {
     uint64_t dirty;                  /* changes by the command under way */
+    uint64_t renewals;               /* counts the changes that only let a key live longer */
     uint64_t effects;                /* counts what must happen once, but changes no data: messages */
     bool in_exec;                    /* between unit_exec_begin and _end */
     bool exec_journaled;             /* with MULTI */

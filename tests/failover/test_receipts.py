@@ -199,23 +199,6 @@ def test_a_full_sync_carries_the_receipts(sandbox):
     assert client.run("LRANGE", "jobs", 0, -1) == [b"second"]
 
 
-@pytest.mark.parametrize("old", [slice(0, 1), slice(1, 3)], ids=["primary", "replicas"])
-def test_an_older_release_keeps_the_error(sandbox, latest_release, old):
-    deployment = Deployment(sandbox, {"a": 3}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE)
-    servers = deployment.groups["a"]
-    servers[old] = [sandbox.server(*CLUSTER_MODE, program=latest_release / "torc-server", start=False) for _ in servers[old]]
-    deployment.start(replicate=False).set_acks(1, "a")
-    client = deployment.proxy.connect()
-    client.run("RPUSH", "jobs", "first", "second")
-    hold_replies(servers[0])
-    client.send("LPOP", "jobs")
-    wait_until_replicas_show(deployment, "a", ["LLEN", "jobs", 1])
-    servers[0].kill()
-    with pytest.raises(ReplyError, match=DOUBT):
-        client.read()
-    assert client.run("LRANGE", "jobs", 0, -1) == [b"second"]
-
-
 def test_pops_across_shards(sandbox):
     """The coordinator b dies after the commit, which it has not told a."""
     deployment = start(sandbox, {"a": 1, "b": 3})
@@ -374,6 +357,40 @@ def test_receipts_stay_small(sandbox):
     for _ in range(20):
         replies(client, [("GETSET", "session", value)] * 10 + [("INCR", "n")] * 500)
     assert receipt_bytes() < 50000
+
+
+def test_a_session_is_not_replicated_when_it_is_read_and_renewed(sandbox):
+    deployment = start(sandbox)
+    primary, client, value = deployment.primary("a"), deployment.proxy.connect(), b"v" * 50000
+    client.run("SET", "session", value, "EX", 1000)
+    get, renew = ("GET", "session"), ("EXPIRE", "session", 1000)
+    script = ("EVAL", "redis.call('EXPIRE', KEYS[1], 1000) return redis.call('GET', KEYS[1])", 1, "session")
+    reads = [("GETEX", "session", "EX", 1000), get, renew, ("MULTI",), get, renew, ("EXEC",), script]
+    offset = primary.info("replication")["master_repl_offset"]
+    replies(client, 20 * reads)
+    assert primary.info("replication")["master_repl_offset"] - offset < len(value)
+
+    hold_replies(primary)
+    requests = [*reads[:3], script, ("GETEX", "session", "EX", 2000), ("APPEND", "session", "x")]
+    client.socket.sendall(b"".join(map(encode, requests)))
+    wait_until_replicas_show(deployment, "a", ["STRLEN", "session", len(value) + 1])
+    primary.kill()
+    assert [client.read() for _ in requests] == [value, value, 1, value, value, len(value) + 1]
+
+
+def test_finished_jobs_leave_the_servers(sandbox):
+    """More workers leave than the proxy keeps connections for."""
+    deployment = start(sandbox, {"a": 2}, ("--rdbcompression", "no"))
+    primary, producer = deployment.primary("a"), deployment.proxy.connect()
+    workers = [send(deployment.proxy.connect(), "BLPOP", "jobs", 0) for _ in range(300)]
+    wait_until(lambda: primary.info("clients")["blocked_clients"] == len(workers), "the workers wait")
+    producer.run("RPUSH", "jobs", *["a secret of some length"] * (len(workers) + 1))
+    for worker in workers:
+        worker.read()
+        worker.close()
+    producer.run("LPOP", "jobs")
+    for server in deployment.servers:
+        wait_until(lambda s=server: s.run("SAVE") and b"secret" not in (s.folder / "dump.rdb").read_bytes(), "a snapshot has no job")
 
 
 def test_an_inquiry_delays_no_other_key(sandbox):

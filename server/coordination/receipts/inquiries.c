@@ -47,7 +47,8 @@ static bool take_received(struct inquiries *q, struct call *call) {
     size_t bytes = q->table.bytes;
     receipt_sender_release(&q->table, n->sender, received);
     const struct keyspace *ks = call->keyspace;
-    if (q->table.bytes == bytes || !n->sender->is_data || ks->follows || ks->frozen || exec_has_yielded(q->exec))
+    if (q->table.bytes == bytes || !n->sender->is_data || ks->follows || ks->frozen ||
+        exec_has_yielded(q->exec))
         return true;
     /* The replicas free that memory too, even if no write follows. */
     receipt_table_mention(&q->table, n->sender);

@@ -419,6 +419,14 @@ void key_changed(struct call *call, struct key_ref *ref, uint32_t class, const c
     unit_changed(call->keyspace, ref->db, ref->name, class, event);
 }
 
+void key_change_deadline(struct call *call, struct key_ref *ref, int64_t deadline_ms) {
+    const struct entry *e = key_entry(ref);
+    bool persists = deadline_ms == ENTRY_NO_DEADLINE;
+    call->keyspace->unit.renewals += persists || (entry_expires(e) && deadline_ms >= entry_deadline(e));
+    key_set_deadline(call, ref, deadline_ms);
+    key_changed(call, ref, NOTIFY_GENERIC, persists ? "persist" : "expire");
+}
+
 void key_changed_more(struct call *call, uint64_t more) {
     call->keyspace->unit.dirty += more;
 }

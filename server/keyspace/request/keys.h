@@ -80,6 +80,8 @@ struct entry *key_take(struct call *call, struct key_ref *ref, const struct data
 
 /* Gives it a deadline in ms since 1970, or ENTRY_NO_DEADLINE. Events are the caller's business. */
 void key_set_deadline(struct call *call, struct key_ref *ref, int64_t deadline_ms);
+/* The same, for a command that changes nothing else. It also reports the change. */
+void key_change_deadline(struct call *call, struct key_ref *ref, int64_t deadline_ms);
 /* A key stays blessed when its value is replaced, until this clears it. */
 static inline void key_set_blessed(const struct key_ref *ref, bool blessed) {
     database_set_blessed(ref->db, ref->hash, ref->at.entry, blessed);

@@ -42,9 +42,10 @@ WRAP(void, receipt_table_distrust, struct receipt_table *t) {
     if (receipts_planted != RECEIPTS_PLANT_ANY_FILES) __real_receipt_table_distrust(t);
 }
 
-WRAP(void, unsent_reads_take, struct unsent_reads *u, uint64_t hash,
+WRAP(void, unsent_reads_take, struct unsent_reads *u, uint64_t hash, bool only_renews,
      void (*visit)(void *arg, const struct unsent_read *read), void *arg) {
-    if (receipts_planted != RECEIPTS_PLANT_NO_READS) __real_unsent_reads_take(u, hash, visit, arg);
+    if (receipts_planted != RECEIPTS_PLANT_NO_READS)
+        __real_unsent_reads_take(u, hash, only_renews, visit, arg);
 }
 
 /* --- verbs --- */

@@ -250,8 +250,7 @@ static void getex_expire(struct call *call, int64_t deadline_ms) {
         unit_journal(call, (struct slice[]){lazy ? SLICE("UNLINK") : SLICE("DEL"), ref.name}, 2);
         return;
     }
-    key_set_deadline(call, &ref, deadline_ms);
-    key_changed(call, &ref, NOTIFY_GENERIC, "expire");
+    key_change_deadline(call, &ref, deadline_ms);
     char digits[NUM_INT64_CHARS_MAX];
     struct slice when = {digits, num_format_int64(digits, deadline_ms)};
     unit_journal(call, (struct slice[]){SLICE("PEXPIREAT"), ref.name, when}, 3);
@@ -261,8 +260,7 @@ static void getex_persist(struct call *call) {
     struct key_ref ref;
     key_open(call, 1, &ref);
     if (!entry_expires(key_entry(&ref))) return;
-    key_set_deadline(call, &ref, ENTRY_NO_DEADLINE);
-    key_changed(call, &ref, NOTIFY_GENERIC, "persist");
+    key_change_deadline(call, &ref, ENTRY_NO_DEADLINE);
     unit_journal(call, (struct slice[]){SLICE("PERSIST"), ref.name}, 2);
 }
 
