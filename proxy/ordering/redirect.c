@@ -17,9 +17,10 @@
 #include "proxy/servers/tracking/tracking_conns.h"
 #include <stdio.h>
 
-#define HOPS_MAX    5       /* redirects that are followed without a pause */
-#define REPLACED_US 3000000 /* how much later than the proxy a server may learn of a failover */
-#define BLOCKED_US  100000  /* a blocking command that took this long has waited at its rightful server */
+#define HOPS_MAX    5        /* redirects that are followed without a pause */
+#define REPLACED_US 3000000  /* how much later than the proxy a server may learn of a failover */
+#define SETTLED_US  10000000 /* a repeat that has blocked this long has outlasted its failover */
+#define BLOCKED_US  100000   /* a blocking command that took this long has waited at its rightful server */
 
 /* A request that waits to be resent. It is in no backend's queue, but keeps REQUEST_SENT so that it is not
  * freed. */
@@ -360,6 +361,9 @@ bool redirect_refused(struct backend *b, struct request *r) {
     if (backend_blocks(b, r) && io_now_us(t->io) - r->sent_us > BLOCKED_US) {
         r->moved_us = 0; /* earlier redirects belong to an earlier change */
         r->redirects = 0;
+        /* The slot's next owner may be too young to know that the first attempt has not run. */
+        if (io_now_us(t->io) - r->sent_us > SETTLED_US && request_has_error(r, ERROR_MOVED))
+            request_forget_name(r);
     }
     if (request_has_error(r, ERROR_READONLY) || request_has_error(r, ERROR_DEMOTED))
         return waits_for_primary(b, r); /* the server was just demoted */

@@ -188,6 +188,7 @@ static __attribute__((noinline)) void after_waiting_began(struct exec *x, const 
     struct receipt_name name = numbered_name(n);
     struct receipt_sender *sender = receipt_sender_get(x->receipts, name.sender);
     bool flushes = call->spec->id == CMD_FLUSHALL || call->spec->id == CMD_FLUSHDB;
+    if (sender != n->sender) sender->repeated_by = n->sender->id;
     if (s->wait->kind == WAIT_FOR_KEY && !sender->is_data)
         receipt_table_mention(x->receipts, sender);
     else if (s->wait->kind > WAIT_FOR_SERVERS && changes_of(x->keyspace) != n->changes_before)

@@ -15,7 +15,7 @@
 #include <sys/param.h>
 
 #define NAME            "torc-run"
-#define TABLE_BYTES_MAX ((size_t)32 << 20)
+#define TABLE_BYTES_MAX ((size_t)256 << 20) /* as much as a replica may lag by default */
 #define UNUSED_US       600000000 /* how long a proxy has to ask about a connection that has ended */
 #define DROPS_AT_ONCE   8
 #define DRIFT_DIVISOR   32 /* as for leases, two clocks may differ in speed by about 3 % */
@@ -264,6 +264,11 @@ static bool drop_oldest(struct receipt_table *t) {
     struct receipt_sender *s = LIST_OWNER(t->unused.next, struct receipt_sender, unused);
     int64_t unused_us = io_elapsed_us(t->io) - MAX(s->used_us, t->not_leading_us);
     if (unused_us < UNUSED_US && t->bytes <= TABLE_BYTES_MAX) return false;
+    const struct receipt_sender *repeater = receipt_sender_find(t, s->repeated_by);
+    if (repeater && repeater->session && t->bytes <= TABLE_BYTES_MAX) {
+        note_use(t, s);
+        return true;
+    }
     t->horizon_ms = MAX(t->horizon_ms, t->keyspace->now_ms - unused_us / 1000);
     put_id(begin_message(t), 'D', s->id);
     fields_put_number(&t->message, (uint64_t)t->horizon_ms);

@@ -45,6 +45,7 @@ struct receipt_sender {
     struct session *session; /* its connection to this server, or NULL */
     struct link unused;      /* in the table's list, while it has no session */
     int64_t used_us;
+    uint64_t repeated_by;          /* the sender on which one of its requests blocks again, or 0 */
     struct receipt_entry *entries; /* owned; sorted by number */
     uint32_t count, cap;
 };
