@@ -71,7 +71,8 @@ static void allow_halts(struct call *call) {
     answer_memory_offer(call, waits);
 }
 
-/* Returns false if the verb does not apply here. Dispatch takes VERB_NAME and VERB_RESUME before any gate. */
+/* Returns false if the verb does not apply here. Dispatch takes VERB_RESUME, and the verbs that name
+ * requests, before any gate. */
 static bool take_verb(struct call *call, enum verb verb) {
     const struct net *net = call->module;
     const struct net_parts *parts = &net->parts;

@@ -33,6 +33,7 @@ void inquiries_tick(struct inquiries *q) {
 static bool take_sender(struct inquiries *q, struct call *call) {
     uint64_t numbers[2];
     if (call->session->numbering || !call->session->ops || !call->session->ops->unsent_output) return false;
+    if (call->session->flags & SESSION_RESTRICTED && !exec_has_right(q->exec, call)) return false;
     if (!parse_numbers(call->argv[3], numbers, 2) || !numbers[0] || !numbers[1]) return false;
     if (receipt_sender_find(&q->table, numbers[0])) return false;
     numbered_start(q->exec, call->session, receipt_sender_get(&q->table, numbers[0]), numbers[1]);
@@ -71,7 +72,7 @@ static bool take_repeat(struct call *call) {
     return true;
 }
 
-/* No right and no gate may refuse these: the requests behind them would run without a receipt, or twice. */
+/* Once a connection is numbered, no right and no gate may refuse these: a request would run twice. */
 struct exec_verdict inquiries_take_verb(struct inquiries *q, struct call *call) {
     bool is_valid, is_sender = false;
     if (verb_is(call->argv, call->argc, VERB_RECEIVED))

@@ -5,7 +5,8 @@
  *      torc-outcome    name, age, and a connection's id or 0       fences that connection, and answers
  *      torc-repeat     name, age                                   the next request is a further attempt
  *
- * A name is an id and a number. An age is the milliseconds since the first attempt was sent. */
+ * A name is an id and a number. An age is the milliseconds since the first attempt was sent. A repeat
+ * that a later write must not have passed has VERB_REPEAT_PRECEDES_WRITE before its name. */
 #ifndef TORC_RECEIPTS_INQUIRIES_H
 #define TORC_RECEIPTS_INQUIRIES_H
 
