@@ -23,7 +23,8 @@
 
 #define HALF_BYTES          ((size_t)8 << 20) /* at which the older half of the tail is dropped, */
 #define HALF_SECONDS        30                /* or after this time */
-#define ANNOUNCED_BYTES     (HALF_BYTES / 8)
+#define MEMORY_SHARE        64                /* a half takes at most this part of maxmemory */
+#define ANNOUNCEMENTS       8                 /* of the position, in each half */
 #define UNRELAYED_BYTES_MAX ((size_t)64 << 20)
 #define NUMBER_MAX          ((uint64_t)1 << 62)
 
@@ -52,6 +53,11 @@ static void exempt(struct pubsub *ps) {
     if (bytes != t->booked_bytes) budget_book(ps->keyspace->budget, ACCOUNT_BUFFERS, &t->booked_bytes, bytes);
 }
 
+static size_t half_bytes(const struct pubsub *ps) {
+    uint64_t limit = budget_limit(ps->keyspace->budget);
+    return limit ? MIN(HALF_BYTES, limit / MEMORY_SHARE) : HALF_BYTES;
+}
+
 static void drop_older_half(struct tail *t) {
     if (t->older.len) t->complete_from = MAX(t->complete_from, t->newer_from);
     buf_deinit(&t->older);
@@ -64,7 +70,7 @@ static void drop_older_half(struct tail *t) {
 static void keep(struct pubsub *ps, struct slice fields) {
     struct tail *t = &ps->tail;
     fields_put_bytes(&t->newer, fields);
-    if (t->newer.len >= HALF_BYTES) drop_older_half(t);
+    if (t->newer.len >= half_bytes(ps)) drop_older_half(t);
     exempt(ps);
 }
 
@@ -381,7 +387,7 @@ void tail_add(struct pubsub *ps, struct publication *p) {
         skip_message(ps, p);
     }
     buf_recycle(&t->record);
-    if (t->unannounced_bytes >= ANNOUNCED_BYTES) announce(ps);
+    if (t->unannounced_bytes >= half_bytes(ps) / ANNOUNCEMENTS) announce(ps);
 }
 
 void tail_add_unrelayed(struct pubsub *ps, unsigned slot, const struct relay_entry *e) {
