@@ -448,7 +448,10 @@ static void on_recv(struct io_stream *s, struct io_buf buf) {
     c->thread->stats.bytes_in += buf.len;
     c->order.last_reservation = 0;
     bool was_idle = c->first == NULL;
-    if (unlikely(c->outage_since_us != 0) && was_idle && !c->wait) c->outage_since_us = 0;
+    if (unlikely(c->outage_since_us != 0) && !c->wait &&
+        (was_idle ||
+         (c->first->sent_us > c->outage_noted_us && c->first->moved_us == 0 && c->first->name == NULL)))
+        c->outage_since_us = 0;
     if (c->wait) {
         tail_append(c, buf.bytes, buf.len);
         settle(c);

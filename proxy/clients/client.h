@@ -210,7 +210,8 @@ struct client {
     int64_t unread_us;          /* since when its output is over the soft limit; 0: it is not */
     const struct command_spec *last_command;
     uint64_t extended_serial; /* of the request that waits without a limit (ordering/outage.h) */
-    int64_t outage_since_us;  /* when a request first met one, since it was last idle; 0: none has */
+    int64_t outage_since_us;  /* when a request first met one, since the last one ended; 0: none has */
+    int64_t outage_noted_us;  /* when one last did */
     bool is_admitted;         /* its last command has passed the proxy's checks, and was not queued */
     struct {
         bool takes_mark, snapshot_only, functions_only;

@@ -12,7 +12,9 @@ bool outage_affects(const struct upstream *u) {
 }
 
 void outage_note(struct client *c) {
-    if (c && c->outage_since_us == 0) c->outage_since_us = io_now_us(c->thread->io);
+    if (c == NULL) return;
+    c->outage_noted_us = io_now_us(c->thread->io);
+    if (c->outage_since_us == 0) c->outage_since_us = c->outage_noted_us;
 }
 
 void outage_note_if_down(struct client *c, const struct upstream *u) {
