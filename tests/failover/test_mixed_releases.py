@@ -73,6 +73,29 @@ def test_a_new_proxy_doubles_no_write_if_the_successor_is_old(sandbox, latest_re
         assert count == 1 if outcome == reply else re.search("may have happened", str(outcome)) and count == have_run, (outcomes, effects)
 
 
+def test_a_name_of_the_last_release_outlasts_a_halt(sandbox, latest_release):
+    """The long command halts the shared connection, so the proxy queues the other clients' writes again."""
+    deployment = start(sandbox, latest_release, "primary replicas")
+    proxy, primary = deployment.proxy, deployment.primary("a")
+    slow, *adders = [proxy.connect() for _ in range(8)]
+    keys = ["count%d" % number for number in range(len(adders))]
+    for client in slow, *adders:
+        client.run("SET", "warm", 1)
+    slow.run("SADD", "{s}1", *range(100000))
+    primary.run("CONFIG", "SET", "min-replicas-ack", 3, "min-replicas-ack-timeout", 60000)
+    with primary.paused():
+        for client, words in [(slow, ("SUNIONSTORE", "{s}2", "{s}1")), *((c, ("INCR", key)) for c, key in zip(adders, keys))]:
+            name = client.run("CLIENT", "ID")
+            client.send(*words)
+            wait_until(lambda name=name, words=words: words[0].lower() in proxy.run("CLIENT", "LIST", "ID", name), "the proxy has it")
+    for replica in deployment.replicas("a"):
+        reader = replica.connect()
+        reader.run("READONLY")
+        wait_until(lambda reader=reader: all(reader.run("GET", key) for key in keys), "a replica has the writes")
+    primary.kill()
+    assert [read_or_error(client) for client in adders] == [1] * len(adders)
+
+
 @pytest.mark.parametrize("reader", ["latest_release", "redis7", "redis8"])
 def test_other_servers_ignore_the_receipts_in_streams_and_files(sandbox, request, reader):
     def write():

@@ -378,6 +378,20 @@ def test_a_session_is_not_replicated_when_it_is_read_and_renewed(sandbox):
     assert [client.read() for _ in requests] == [value, value, 1, value, value, len(value) + 1]
 
 
+def test_many_large_pops_are_recovered(sandbox):
+    deployment = start(sandbox)
+    primary, jobs = deployment.primary("a"), [b"%03d" % number * 170000 for number in range(80)]
+    workers = [deployment.proxy.connect() for _ in jobs]
+    for worker, job in zip(workers, jobs):
+        worker.run("RPUSH", "jobs", job)
+    hold_replies(primary)
+    for worker in workers:
+        worker.send("LPOP", "jobs")
+    wait_until_replicas_show(deployment, "a", ["LLEN", "jobs", 0])
+    primary.kill()
+    assert sorted(worker.read() for worker in workers) == jobs
+
+
 def test_finished_jobs_leave_the_servers(sandbox):
     """More workers leave than the proxy keeps connections for."""
     deployment = start(sandbox, {"a": 2}, ("--rdbcompression", "no"))
