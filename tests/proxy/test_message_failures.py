@@ -210,6 +210,19 @@ def test_a_proxy_that_is_cut_off_from_a_living_primary_disconnects(sandbox, then
     assert is_disconnected(listener)
 
 
+def test_a_proxy_that_is_cut_off_from_a_whole_shard_disconnects(sandbox):
+    deployment, far = start(sandbox, {"one": 1})
+    listener, awaited = (listen(deployment, far, "SUBSCRIBE", name) for name in ("news", "socket.io#"))
+    server = deployment.primary("one").connect()
+    far.run("CONFIG", "SET", "request-timeout", 500)
+    with far.paused():
+        server.run("CONFIG", "SET", "maxclients", 1)
+        server.run("CLIENT", "KILL", "TYPE", "pubsub")
+    assert is_disconnected(listener)
+    assert awaited.run("PING") == [b"pong", b""]
+    server.run("CONFIG", "SET", "maxclients", 100)
+
+
 @pytest.mark.parametrize("count, how", [(1, "kill"), (2, "kill"), (1, "pause"), (1, "restart")])
 def test_the_successor_of_a_script_s_shard_relays_its_messages(sandbox, count, how):
     """The owner stalls, so one batch is in its socket, and the next one dies with its sender."""

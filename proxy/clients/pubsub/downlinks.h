@@ -20,10 +20,11 @@
 
 /* How far this thread has heard a shard's messages. */
 struct shard_position {
-    uint64_t number;        /* it has all below this one; 0: the shard's primary does not number them */
-    uint64_t first_dropped; /* but for these, of transactions that had not ended; 0: none */
-    uint64_t term_start;    /* of the latest primary that has resumed */
-    bool is_interrupted;    /* the primary's downlink was lost, and no primary has resumed since */
+    uint64_t number;         /* it has all below this one; 0: the shard's primary does not number them */
+    uint64_t first_dropped;  /* but for these, of transactions that had not ended; 0: none */
+    uint64_t term_start;     /* of the latest primary that has resumed */
+    int64_t silent_since_us; /* since when its primary may be cut off; 0: it is not */
+    bool is_interrupted;     /* the primary's downlink was lost, and no primary has resumed since */
 };
 
 struct downlink {

@@ -31,9 +31,11 @@
 #include "proxy/clients/pubsub/subscriber_counts.h"
 #include "proxy/clients/pubsub/subscriptions_int.h"
 #include "proxy/clients/tracking/tracking.h"
+#include "proxy/core/retry.h"
 #include "proxy/ordering/outage.h"
 #include "proxy/ordering/redirect.h"
 #include "proxy/servers/backend.h"
+#include <errno.h>
 
 #define SETTLE_US    10000   /* by then, what a sharded channel's last server has sent has been read */
 #define ASK_AGAIN_US 1000000 /* for what was refused */
@@ -126,12 +128,13 @@ bool channel_needs_shard(struct subscriptions *s, const struct channel *ch, uint
 
 static void disconnect_from_shard(struct subscriptions *s, const char *name, bool spares_awaited) {
     uint16_t shard = topology_shard_named(s->servers->map, slice_of(name));
+    bool has_position = downlinks_position(&s->downlinks, name) != NULL; /* so a real gap is reported later */
     struct slice key;
     void *value;
     for (size_t cursor = 0; shard != TOPOLOGY_NONE && map_next(&s->channels, &cursor, &key, &value);) {
         const struct channel *ch = value;
-        bool is_spared =
-            spares_awaited && ch->kind == KIND_PATTERN && outage_is_awaited(s->thread, name_of(ch));
+        bool is_spared = spares_awaited && (ch->kind == KIND_PATTERN || has_position) &&
+                         outage_is_awaited(s->thread, name_of(ch));
         if (!is_spared && channel_needs_shard(s, ch, shard))
             subscribers_disconnect(s, ch, servers_upstream(s->servers, shard)->bit);
     }
@@ -632,6 +635,17 @@ static void watch_replicas(struct subscriptions *s, const struct upstream *prima
     }
 }
 
+/* A machine that refuses connections is reachable, and runs no primary. Any other may run one, so subscribers
+ * wait for it only as long as requests do, and can then move to another proxy. */
+static bool may_be_cut_off(const struct upstream *u, struct shard_position *p) {
+    if (!is_unreachable(u) || strcmp(u->down_why, strerror(ECONNREFUSED)) == 0) {
+        p->silent_since_us = 0;
+        return false;
+    }
+    if (p->silent_since_us == 0) p->silent_since_us = io_now_us(u->thread->io);
+    return retry_is_over(u->thread, upstream_wait_start_us(u, p->silent_since_us));
+}
+
 /* Finds a new primary that this thread cannot reach. An outdated map may name one that has handed over. */
 static void check_primaries(struct subscriptions *s) {
     int64_t now_us = io_now_us(s->thread->io);
@@ -647,11 +661,13 @@ static void check_primaries(struct subscriptions *s) {
             continue;
         }
         watch_replicas(s, u);
+        if (may_be_cut_off(u, p)) suspect_gap(s, u->shard);
         if (d == NULL || !d->is_established || !leads_to_primary(d)) continue;
         bool is_numbered = d->backend->understands[VERB_TAIL];
-        if (p->is_interrupted && !is_numbered) suspect_gap(s, u->shard);
+        bool was_interrupted = p->is_interrupted;
         p->is_interrupted = false;
         if (!is_numbered) *p = (struct shard_position){0};
+        if (was_interrupted && !is_numbered) suspect_gap(s, u->shard);
     }
 }
 
