@@ -295,8 +295,9 @@ static size_t publish_in_cluster(struct pubsub *ps, struct slice channel, struct
     return receivers;
 }
 
-size_t bundle_publish(struct pubsub *ps, struct slice channel, struct slice message, bool sharded,
-                      bool in_transaction) {
+static __attribute__((noinline)) size_t publish_with_tail(struct pubsub *ps, struct slice channel,
+                                                          struct slice message, bool sharded,
+                                                          bool in_transaction) {
     tail_follow_role(ps);
     uint64_t journaled = ps->journaled_messages;
     size_t receivers = ps->cluster.forward ? publish_in_cluster(ps, channel, message, sharded, in_transaction)
@@ -305,6 +306,19 @@ size_t bundle_publish(struct pubsub *ps, struct slice channel, struct slice mess
         ps->journaled_messages != journaled && !bundle_holds(ps) ? ordered_publisher(ps) : NULL;
     if (s) tail_await_replicas(ps, s);
     return receivers;
+}
+
+static bool has_subscribers(const struct pubsub *ps, enum pubsub_kind kind) {
+    return ps->kinds[kind].names.count || ps->kinds[kind].proxy_counts.count;
+}
+
+size_t bundle_publish(struct pubsub *ps, struct slice channel, struct slice message, bool sharded,
+                      bool in_transaction) {
+    if (ps->cluster.forward || ps->tail.term_start || ps->ordered_downlinks.count)
+        return publish_with_tail(ps, channel, message, sharded, in_transaction);
+    bool may_be_heard = sharded ? has_subscribers(ps, PUBSUB_SHARD)
+                                : has_subscribers(ps, PUBSUB_CHANNEL) || has_subscribers(ps, PUBSUB_PATTERN);
+    return may_be_heard ? pubsub_publish(ps, channel, message, sharded) : 0;
 }
 
 /* --- receiving --- */
