@@ -359,6 +359,20 @@ def test_receipts_stay_small(sandbox):
     assert receipt_bytes() < 50000
 
 
+@pytest.mark.parametrize(("pipeline", "bytes_max"), [(1, 85), (16, 25)])
+def test_the_bytes_that_a_receipt_adds_to_the_stream(sandbox, pipeline, bytes_max):
+    deployment = start(sandbox, {"a": 2})
+    deployment.set_acks(0, "a")  # requests for acknowledgements are in the stream too
+    primary, client, words = deployment.primary("a"), deployment.proxy.connect(), ("SET", "k", "v")
+    client.run(*words)
+    offset = primary.info("replication")["master_repl_offset"]
+    for _ in range(1600 // pipeline):
+        replies(client, [words] * pipeline)
+    added = (primary.info("replication")["master_repl_offset"] - offset) / 1600 - len(encode(words))
+    print("%.0f bytes for each SET" % added)
+    assert added < bytes_max
+
+
 def test_a_session_is_not_replicated_when_it_is_read_and_renewed(sandbox):
     deployment = start(sandbox)
     primary, client, value = deployment.primary("a"), deployment.proxy.connect(), b"v" * 50000
