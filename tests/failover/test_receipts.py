@@ -333,6 +333,11 @@ def test_numbered_connections(sandbox, redis8):
     for verb, argument in ("sender", "12 1"), ("sender", "x"), ("received", 1), ("repeat", "1 2 3"):
         assert read_or_error(send(primary.connect(), "CLIENT", "CAPA", "torc-" + verb, argument)).startswith("ERR")
 
+    stranger = primary.connect()
+    inquirer.run("ACL", "SETUSER", "stranger", "on", ">password")
+    stranger.run("AUTH", "stranger", "password")
+    assert read_or_error(send(stranger, "CLIENT", "CAPA", "torc-sender", "14 1")).startswith("ERR")
+
     wait_until(lambda: foreign.run("LRANGE", "jobs", 0, -1) == ["y"], "Redis has applied the stream")
     assert foreign.run("GET", "n") == "2" and foreign.info("stats")["unexpected_error_replies"] == 0
     inquirer.run("DEBUG", "RELOAD")
