@@ -16,7 +16,7 @@ sys.dont_write_bytecode = True
 shutil.rmtree(pathlib.Path(__file__).parent / "__pycache__", ignore_errors=True)
 pytest.register_assert_rewrite("lib")
 
-from lib import ROOT, Network, PeerMissing, Sandbox, Sites, find_peer, javascript, process, releases  # noqa: E402
+from lib import ROOT, Disks, Network, PeerMissing, Sandbox, Sites, find_peer, javascript, process, releases  # noqa: E402
 
 SEED = os.environ.get("TORC_TEST_SEED") or str(random.randrange(1 << 32))
 LOG_LINES = 30
@@ -79,6 +79,25 @@ def sites(sandbox):
     if obstacle:
         pytest.skip("sites cannot be made here: " + obstacle)
     return Sites(Network(sandbox))
+
+
+def disks_or_skip(box, slow):
+    obstacle = Disks.obstacle(slow)
+    if obstacle:
+        pytest.skip("disks cannot be made here: " + obstacle)
+    return Disks(box)
+
+
+@pytest.fixture
+def disks(sandbox):
+    """`disks.mount(folder, size_mb)` makes a real disk that can fill up and hang."""
+    return disks_or_skip(sandbox, slow=False)
+
+
+@pytest.fixture
+def slow_disks(sandbox):
+    """The same for disks that can also be slow."""
+    return disks_or_skip(sandbox, slow=True)
 
 
 @pytest.fixture

@@ -28,7 +28,7 @@ class Sandbox:
         self.has_fixed_slots, self.has_save_points = True, False
         self.save_options = ["--save", ""]  # of the next servers
         self.processes = []
-        self.cleanups = contextlib.ExitStack()
+        self.first_cleanups, self.cleanups = contextlib.ExitStack(), contextlib.ExitStack()
 
     def program(self, name):
         return str(self.build / name)
@@ -42,6 +42,10 @@ class Sandbox:
     def on_close(self, function, *arguments):
         """Registers a cleanup. Cleanups, including the stop of each process, run in reverse order."""
         self.cleanups.callback(function, *arguments)
+
+    def before_close(self, function):
+        """Registers a cleanup without which a process could not stop."""
+        self.first_cleanups.callback(function)
 
     def server(self, *options, program=None, **settings):
         return self.node(Server, "server", program or self.server_program, options, **settings)
@@ -78,7 +82,8 @@ class Sandbox:
 
     def close(self):
         """Fails if a process has crashed, or does not exit cleanly. All processes are stopped even then."""
-        self.cleanups.close()
+        with self.cleanups:
+            self.first_cleanups.close()
 
     def __enter__(self):
         return self
