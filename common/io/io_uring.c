@@ -529,11 +529,18 @@ static void give_up(struct io *io, int error) {
     LIST_EACH(struct io_file_op, op, &files, link) on_file(io, op, -EPERM);
 }
 
+/* The kernel counts a wait in the ring as iowait, which is true only during a file operation. Kernels that
+ * lack the flag leave no cheap way out: deferred task work does not wake a poll of the ring. */
+static unsigned wait_flags(const struct uring *u) {
+    bool awaits_no_disk = (u->features & IORING_FEAT_NO_IOWAIT) && list_empty(&u->files);
+    return IORING_ENTER_GETEVENTS | (awaits_no_disk ? IORING_ENTER_NO_IOWAIT : 0);
+}
+
 static void submit_and_wait(struct io *io, int64_t timeout_us) {
     struct uring *u = uring_of(io);
     if (unlikely(u->unsubmitted)) timeout_us = 0;
     lend_buffers(io);
-    int n = enter(io, flush(u), timeout_us != 0, IORING_ENTER_GETEVENTS, timeout_us);
+    int n = enter(io, flush(u), timeout_us != 0, wait_flags(u), timeout_us);
     if (unlikely(u->refused || (n < 0 && io_is_refusal(-n)))) {
         give_up(io, n < 0 ? -n : EPERM);
         return;

@@ -56,6 +56,11 @@ static inline int io_uring_register_buf_ring(struct io_uring *ring, struct io_ur
 }
 #endif
 
+#ifndef IORING_FEAT_NO_IOWAIT /* Linux 6.15 */
+#define IORING_FEAT_NO_IOWAIT  0x20000U
+#define IORING_ENTER_NO_IOWAIT 0x80U
+#endif
+
 #ifndef IORING_SETUP_DEFER_TASKRUN /* before 2.3 */
 #define IORING_RECV_MULTISHOT      0x2U
 #define IORING_SETUP_DEFER_TASKRUN 0x2000U
