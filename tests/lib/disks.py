@@ -151,6 +151,17 @@ class Disk:
         return 512 * int(pathlib.Path("/sys/dev/block", self.device, "stat").read_text(encoding="utf-8").split()[6])
 
 
+def bytes_below(folder):
+    """The disk space of its files, which may come and go meanwhile. A file with two names counts once."""
+    blocks = {}
+    for path, _, names in os.walk(folder):
+        for name in names:
+            with contextlib.suppress(FileNotFoundError):
+                status = os.lstat(os.path.join(path, name))
+                blocks[status.st_ino] = status.st_blocks
+    return 512 * sum(blocks.values())
+
+
 def make_file_system(undo, image, size_mb, folder, mount_options):
     """The image is deleted at once, so its space and its loop device are free when the last user of the mount is gone."""
     folder.mkdir()

@@ -17,6 +17,11 @@ def kill_all():
         child.kill()
 
 
+def peak_memory_bytes(pid):
+    with open("/proc/%d/status" % pid, encoding="ascii") as status:
+        return next(int(line.split()[1]) << 10 for line in status if line.startswith("VmHWM:"))
+
+
 class Process:
     """Its attributes may be changed while it is down; the next start() uses them."""
 
