@@ -11,13 +11,13 @@
 #include "server/keyspace/walk.h"
 #include "server/persist/aof/aof_files.h"
 #include "server/persist/files/aof_format.h"
+#include "server/persist/files/sync_pace.h"
 #include "server/value/value_commands.h"
 #include <stdio.h>
 
-#define PIECE_BYTES      (256 << 10)
-#define OPEN_BYTES_MAX   (4 * PIECE_BYTES)            /* the disk first, when so much waits for it */
-#define LONG_BYTES       ((size_t)2 * OPEN_BYTES_MAX) /* of a record that is longer than a buffer */
-#define SYNC_EARLY_BYTES (32 << 20)
+#define PIECE_BYTES    (256 << 10)
+#define OPEN_BYTES_MAX (4 * PIECE_BYTES)            /* the disk first, when so much waits for it */
+#define LONG_BYTES     ((size_t)2 * OPEN_BYTES_MAX) /* of a record that is longer than a buffer */
 
 struct aof_base_file {
     struct io_job job;
@@ -27,7 +27,8 @@ struct aof_base_file {
     bool busy, walk_ended, synced_all, closed;
     char error[160];
     int fd, job_error; /* job_error: result of the job */
-    int64_t size, synced;
+    int64_t size, sync_began_us;
+    struct sync_pace pace;
     struct buf open, flying;
     struct command_writer commands;
     const struct walk_value *collected; /* the value whose pieces wait in `commands`, or NULL */
@@ -72,6 +73,7 @@ static void on_written(struct io_file_op *op) {
 
 static void on_synced(struct io_file_op *op) {
     struct aof_base_file *b = LIST_OWNER(op, struct aof_base_file, op);
+    sync_pace_note(&b->pace, b->size, io_now_us(b->conf.io) - b->sync_began_us);
     b->synced_all = b->walk_ended && b->open.len == 0;
     back(b, op->error);
 }
@@ -145,7 +147,7 @@ static void finish(struct aof_base_file *b) {
 
 static void start_sync(struct aof_base_file *b) {
     b->busy = true;
-    b->synced = b->size;
+    b->sync_began_us = io_now_us(b->conf.io);
     io_file_sync(b->conf.io, &b->op, b->fd, on_synced);
 }
 
@@ -157,7 +159,7 @@ static void go_on(struct aof_base_file *b) {
     } else if (b->error[0] || b->synced_all) {
         b->closed = true;
         submit(b, close_work);
-    } else if (b->conf.sync_early && b->size - b->synced >= SYNC_EARLY_BYTES) {
+    } else if (b->conf.sync_early && b->size >= sync_pace_due_at(&b->pace)) {
         start_sync(b);
     } else if (b->open.len >= PIECE_BYTES || (b->walk_ended && b->open.len)) {
         b->busy = true;

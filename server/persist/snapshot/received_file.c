@@ -167,7 +167,7 @@ void received_file_hand_over(struct received_file *f, struct snapshot_file *to) 
     to->made = true;
     to->fd = f->file.fd;
     to->written = f->file.written;
-    to->synced = f->file.synced;
+    to->pace = f->file.pace;
     to->checksum = f->file.checksum;
     to->crc = f->file.crc;
 }

@@ -4,15 +4,13 @@
 #include "common/base/crc.h"
 #include "common/base/log.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/io/io_file.h"
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
-
-/* So much is written before the disk is made to keep up, or the end would wait for all of it. */
-#define SYNC_EARLY_BYTES (32 << 20)
 
 static char *path_in(const char *folder, const char *name) {
     struct buf path = {0};
@@ -82,14 +80,23 @@ static bool is_open(struct snapshot_file *f) {
     return false;
 }
 
+static void sync_step(struct snapshot_file *f) {
+    int64_t began_us = io_elapsed_us(f->io);
+    failed(f, "Write error saving DB on disk", io_disk_sync(f->io, f->fd, true));
+    sync_pace_note(&f->pace, f->written, io_elapsed_us(f->io) - began_us);
+}
+
 static void append_bytes(struct snapshot_file *f, struct slice bytes) {
     if (f->checksum) f->crc = crc64(f->crc, bytes.ptr, bytes.len);
-    ssize_t written = io_disk_write(f->io, f->fd, bytes.ptr, bytes.len, f->written);
-    if (failed(f, "Write error saving DB on disk", (int)(written < 0 ? written : 0))) return;
-    f->written += (int64_t)bytes.len;
-    if (!f->sync_early || f->written - f->synced < SYNC_EARLY_BYTES) return;
-    failed(f, "Write error saving DB on disk", io_disk_sync(f->io, f->fd, true));
-    f->synced = f->written;
+    while (bytes.len && f->error[0] == 0) {
+        int64_t due_at = f->sync_early ? sync_pace_due_at(&f->pace) : INT64_MAX;
+        size_t len = (size_t)num_clamp(due_at - f->written, 0, (int64_t)bytes.len);
+        ssize_t written = io_disk_write(f->io, f->fd, bytes.ptr, len, f->written);
+        if (failed(f, "Write error saving DB on disk", (int)(written < 0 ? written : 0))) return;
+        f->written += (int64_t)len;
+        bytes = (struct slice){bytes.ptr + len, bytes.len - len};
+        if (f->written >= due_at) sync_step(f);
+    }
 }
 
 void snapshot_file_append_bytes(struct snapshot_file *f, struct slice bytes) {

@@ -7,6 +7,7 @@
 
 #include "common/io/io_lockfile.h"
 #include "server/persist/files/origin.h"
+#include "server/persist/files/sync_pace.h"
 #include "server/rdb/rdb_out.h"
 #include <stdbool.h>
 
@@ -15,7 +16,8 @@ struct snapshot_file {
     char *folder, *temp, *path; /* owned; paths are whole */
     char *increment_path;       /* owned, or NULL; see snapshot_conf */
     int fd;                     /* -1: not open yet */
-    int64_t written, synced;
+    int64_t written;
+    struct sync_pace pace; /* with sync_early */
     uint64_t crc;
     bool checksum, sync_early, makes_folder;
     bool made;          /* `temp` is there */
