@@ -3,11 +3,12 @@
  *      io_job_submit ─► idle helper ────► work ─► done stack ─► waker ─► io_turn: done
  *                  └──► lane queue ──┘
  *
- * Each lane has up to `job_threads_max` threads, started one by one when a job finds none idle. A job goes to
- * the helper that became idle last, whose caches and stack are warm (one lane of journal syncs keeps one
- * thread busy, not all in turn), and it is woken with the lock free, or it would wake only to wait for that.
- * Finished jobs go onto a lock-free stack and one waker brings them all. Helpers take no signals, and nobody
- * joins them when the process exits; only io_destroy lets them finish the job at hand. */
+ * A lane has up to `job_threads_max` threads, or more if it waits for a disk. They are started one by one
+ * when a job finds none idle. A job goes to the helper that became idle last, whose caches and stack are warm
+ * (one lane of journal syncs keeps one thread busy, not all in turn), and it is woken with the lock free, or
+ * it would wake only to wait for that. Finished jobs go onto a lock-free stack and one waker brings them all.
+ * Helpers take no signals, and nobody joins them when the process exits; only io_destroy lets them finish the
+ * job at hand. */
 #include "common/io/io_job.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
@@ -172,7 +173,9 @@ void io_threads_submit(struct io *io, struct io_job *job) {
     struct io_lane_state *lane = &io->lanes[job->lane];
     unsigned max =
         io->config.job_threads_max < THREADS_PER_LANE_MAX ? io->config.job_threads_max : THREADS_PER_LANE_MAX;
-    if (job->lane == IO_LANE_VALUES) max = THREADS_PER_LANE_MAX;
+    /* These jobs wait and do not compute. A journal's sync must not queue behind a snapshot and a deletion.
+     */
+    if (job->lane == IO_LANE_DISK || job->lane == IO_LANE_VALUES) max = THREADS_PER_LANE_MAX;
     pthread_mutex_lock(&lane->lock);
     struct helper *h = lane->idle;
     if (h) {
