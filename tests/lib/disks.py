@@ -102,7 +102,7 @@ class Disk:
         undo.add("rmdir %s %s %s", self.backing, self.root, home)
         # The backing passes no sync on, so the machine's own disk adds no delay.
         make_file_system(undo, home / "image", size_mb + size_mb // 16 + 32, self.backing, "loop,nobarrier")
-        make_file_system(undo, self.backing / "image", size_mb, self.root, "loop")
+        make_file_system(undo, self.backing / "image", size_mb, self.root, "loop,noatime")
         folder.mkdir(parents=True, exist_ok=True)
         shutil.copytree(folder, self.root / "folder", symlinks=True)
         undo.add("umount --lazy %s", folder)
