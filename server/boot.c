@@ -617,6 +617,7 @@ static bool start_persistence(struct server *s) {
     p->started = server_on_loaded;
     p->owner = s;
     p->port = net_port(s->net);
+    p->points.is_member = s->guard.option_managed;
     s->compat.dir_changed = dir_changed;
     s->compat.dir_owner = s;
     move_replay_find_logs(&s->migration.replay, s->compat.dir);

@@ -209,6 +209,8 @@ void exec_count_error(struct exec *x,
 void exec_reset_stats(void *self);
 /* Time spent in commands since the last reset. */
 uint64_t exec_commands_us(const struct exec *x);
+/* The part of it in write commands, also within scripts: about what replaying them would take. */
+uint64_t exec_writes_us(const struct exec *x);
 /* The command that used most of the current turn, for turn_max_command. Reset by exec_turn_begin. */
 void exec_turn_begin(struct exec *x);
 const char *exec_turn_longest(const struct exec *x, int64_t *took_us);

@@ -61,6 +61,13 @@ uint64_t exec_commands_us(const struct exec *x) {
     return (uint64_t)((double)cycles * x->us_per_cycle);
 }
 
+uint64_t exec_writes_us(const struct exec *x) {
+    uint64_t cycles = 0;
+    for (unsigned id = 0; id < CMD_COUNT; id++)
+        if (command_by_id(id)->flags & COMMAND_WRITE) cycles += x->stats[id].cycles;
+    return (uint64_t)((double)cycles * x->us_per_cycle);
+}
+
 void stats_deinit(struct exec *x) {
     for (unsigned id = 0; id < CMD_COUNT; id++)
         histogram_deinit(&x->stats[id].latency);

@@ -26,11 +26,9 @@
 #include <errno.h>
 #include <sys/param.h>
 
-#define RETRY_US               5000000    /* after a BGSAVE that failed */
-#define PUT_OFF_US             1000000    /* after one that was too slow */
+#define PUT_OFF_US             1000000    /* after a snapshot that was too slow */
 #define BUFFER_MAX_LEAST       (64 << 20) /* where snapshot-buffer-max is a share */
 #define BUFFER_PERCENT_DEFAULT 10
-#define HOUR_S                 3600
 #define SPARE_BYTES_MIN        (8 << 20)
 
 static void wait_for_disk(struct wait_queue *queue, struct call *call) {
@@ -358,7 +356,12 @@ void persist_hold(struct persist *p, enum persist_holder who, bool held) {
     if (held) p->buffers_peak = 0;
 }
 
+/* Begins nothing while the append-only file is not ready for the checkpoint. */
 static void begin_task(struct persist *p) {
+    struct buf checkpoint = {0};
+    p->awaits_checkpoint = p->checkpoint && !p->checkpoint(p->aof, &checkpoint);
+    if (p->awaits_checkpoint) return;
+    save_points_forget_writes(p);
     WAIT_EACH(w, &p->waiting) w->owner = p; /* for answer_saves */
     p->begun++;
     p->task = p->wanted;
@@ -374,12 +377,14 @@ static void begin_task(struct persist *p) {
     conf.folder = *p->folder;
     conf.name = p->conf.dbfilename;
     conf.known = &p->known;
+    conf.checkpoint = buf_slice(&checkpoint);
     if (p->origin.journaled) conf.increment_path = *p->increment_path;
     p->snapshot_takes_lock = p->lock.io == NULL;
     if (p->snapshot_takes_lock) conf.lock_holder = buf_cstr(&p->locks.self);
     if (p->task == PERSIST_BGSAVE) log_notice(p->log, "Background saving started");
     p->begun_offset = conf.point.offset;
     p->snapshot = synced_begin_snapshot(&p->synced, &p->origin, &conf, task_done, p);
+    buf_deinit(&checkpoint);
 }
 
 static bool can_begin(const struct persist *p) {
@@ -404,6 +409,7 @@ static void prepare_turn(void *self, struct loop *loop) {
     struct persist *p = self;
     /* A reload or a restart would bring back the keys that MIGRATE deletes now. */
     if (!persist_replaces_data(p) && !*loop->saving) migrate_turn(p->migrate);
+    p->awaits_checkpoint = false;
     if (p->wanted && can_begin(p)) begin_task(p);
     if (p->snapshot || p->held || unlikely(p->backpressure.bytes)) note_buffers(p);
     if (p->snapshot && p->conf.key_save_delay_us == 0) snapshot_hurry(p->snapshot);
@@ -427,44 +433,12 @@ static bool on_flushed(void *owner, struct call *call) {
 
 /* --- save points --- */
 
-/* A point is costly if it rewrites more than 1 MB of cold values for each second of its interval. Only a
- * default one is skipped, and only while the AOF has every write. */
-static bool skips_costly_point(struct persist *p, long long seconds) {
-    long long cold_mb = (long long)(budget_facts(p->keyspace->budget).cold >> 20);
-    if (seconds >= HOUR_S || cold_mb <= seconds) return false;
-    bool skips = p->origin.journaled && !conf_was_set(p->options, "save");
-    if (!p->has_warned_of_cost)
-        log_warning(p->log,
-                    "Each snapshot rewrites the %lld MB of values in maxdisk, and a save point asks for one "
-                    "every %lld seconds. %s",
-                    cold_mb, seconds,
-                    skips
-                        ? "The AOF has every write, so this default is skipped. Set 'save' to choose yourself"
-                        : "To spare the disk, set 'appendonly yes' and 'save 3600 1'");
-    p->has_warned_of_cost = true;
-    return skips;
-}
-
-static bool point_reached(struct persist *p) {
-    int64_t now_us = io_now_us(p->io);
-    for (int i = 0; i < p->conf.save.count; i++) {
-        const struct conf_save_point *point = &p->conf.save.points[i];
-        if ((int64_t)p->keyspace->dirty < point->changes) continue;
-        if (now_us - p->stats.last_save_us <= (int64_t)point->seconds * 1000000) continue;
-        if (!p->stats.last_ok && now_us - p->stats.last_try_us <= RETRY_US) continue;
-        if (p->stats.last_ok && skips_costly_point(p, point->seconds)) continue;
-        log_notice(p->log, "%lld changes in %lld seconds. Saving...", (long long)point->changes,
-                   (long long)point->seconds);
-        return true;
-    }
-    return false;
-}
-
 static void tick(void *self, struct loop *loop) {
     struct persist *p = self;
     if (p->migrate) migrate_cron(p->migrate);
     synced_tick(&p->synced);
-    if (p->wanted == PERSIST_NOTHING && can_begin(p) && point_reached(p)) p->wanted = PERSIST_BGSAVE;
+    save_points_tick(p);
+    if (p->wanted == PERSIST_NOTHING && can_begin(p) && save_points_are_due(p)) p->wanted = PERSIST_BGSAVE;
 }
 
 static bool needs_ticks(void *self) {
@@ -477,7 +451,7 @@ void persist_save_soon(struct persist *p) {
 }
 
 void persist_save_after(struct persist *p, uint64_t begun) {
-    bool rests = !p->stats.last_ok && io_now_us(p->io) - p->stats.last_try_us <= RETRY_US;
+    bool rests = !p->stats.last_ok && io_now_us(p->io) - p->stats.last_try_us <= SAVE_RETRY_US;
     if (!rests && !(p->snapshot && p->begun > begun)) persist_save_soon(p);
 }
 
@@ -580,6 +554,7 @@ static struct exec_verdict check_failing(void *owner, struct call *call) {
 /* --- beginning and end --- */
 
 bool persist_start(struct persist *p, struct exec *exec) {
+    p->exec = exec;
     p->stats = (struct persist_stats){.last_ok = true,
                                       .last_took_s = -1,
                                       .last_save_ms = p->keyspace->now_ms,

@@ -14,6 +14,7 @@
 #include "server/persist/files/libraries.h"
 #include "server/persist/files/origin.h"
 #include "server/persist/files/stream_point.h"
+#include "server/persist/save_points.h"
 #include "server/persist/synced.h"
 
 #define PERSIST_LOADING_ERROR "LOADING Redis is loading the dataset in memory"
@@ -71,11 +72,12 @@ struct persist_reload {
 
 struct persist {
     struct persist_conf conf;
-    struct conf *options;    /* borrowed */
-    bool has_warned_of_cost; /* of its save points */
-    bool checksum_skipped;   /* DEBUG SET-SKIP-CHECKSUM-VALIDATION */
+    struct conf *options; /* borrowed */
+    struct save_points points;
+    bool checksum_skipped; /* DEBUG SET-SKIP-CHECKSUM-VALIDATION */
     /* borrowed, from persist_start on */
     struct io *io;
+    struct exec *exec;
     struct tls_options *tls;
     struct keyspace *keyspace;
     struct logger *log;
@@ -136,7 +138,12 @@ struct persist {
     void (*key_expired)(void *stream, const struct stream_point *point, int db_index, struct slice key);
     void *stream;
     char *const *increment_path; /* borrowed: the append-only file's, while `origin.journaled` */
-    struct stream_point loaded;  /* what the file at the start said of it */
+    /* Appends the checkpoint for a snapshot that begins now, if the append-only file can make one. False: ask
+     * again in the next turn. */
+    bool (*checkpoint)(void *aof, struct buf *text);
+    void *aof;
+    bool awaits_checkpoint;
+    struct stream_point loaded; /* what the file at the start said of it */
 };
 
 /* Declares the options, before loading. `p` is borrowed, zero-initialised, and outlives the conf. */

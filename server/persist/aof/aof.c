@@ -11,8 +11,8 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/task.h"
+#include "server/keyspace/request/unit.h"
 #include "server/loop/loop.h"
 #include "server/memory/budget/budget.h"
 #include "server/persist/aof/aof_backup.h"
@@ -285,6 +285,8 @@ void aof_init(struct aof *a, const struct aof_parts *parts) {
     a->parts = *parts;
     a->fd = -1;
     parts->persist->increment_path = &a->watch.path;
+    parts->persist->checkpoint = aof_checkpoint_make;
+    parts->persist->aof = a;
     a->stats = (struct aof_stats){.last_rewrite_ok = true, .last_write_ok = true, .last_rewrite_s = -1};
     a->events = (struct journal_events){.owner = a,
                                         .moved = on_moved,
@@ -461,7 +463,7 @@ static bool go_on(struct aof *a, uint64_t position) {
     }
     aof_replace_file(a, fd);
     a->older_bytes = older_bytes(a);
-    a->stats.rewrite_base_size = a->older_bytes + size;
+    a->stats.rewrite_base_size = a->stats.base_size; /* or each restart would put the next rewrite off */
     journal_deinit(&a->journal);
     journal_init(&a->journal, a->parts.io, &a->events, position);
     a->journal.policy = JOURNAL_SYNC_NEVER;
@@ -526,9 +528,7 @@ static bool begin_reload(struct aof *a) {
     bool durable = !a->was_on || !a->published || io_disk_sync(a->parts.io, a->fd, true) == 0;
     if (durable) {
         journal_anew(&a->journal); /* it has nothing to sync, nor to write, while the file is read */
-        for (int i = 0; i < ks->conf.databases; i++)
-            if (ks->databases[i]) key_flush_database(ks, ks->databases[i]);
-        unit_end(ks, NULL);
+        aof_load_drop_data(ks);
         a->strange = a->aside = false; /* all that the files hold is loaded */
         a->load = aof_load_create(a, &a->place, &a->manifest);
     }
@@ -717,11 +717,14 @@ bool aof_has_all_writes(const struct aof *a) {
 }
 
 /* A stream that has not begun leaves the files their own position: they may be another server's. */
-void aof_note_point(struct aof *a) {
+bool aof_keeps_own_point(struct aof *a) {
     struct stream_point now = {0};
     tell_point(a, &now);
-    if (now.id[0] && now.offset == 0 && a->parts.keyspace->follows && a->parts.persist->loaded.id[0] == 0)
-        return;
+    return now.id[0] && now.offset == 0 && a->parts.keyspace->follows && a->parts.persist->loaded.id[0] == 0;
+}
+
+void aof_note_point(struct aof *a) {
+    if (aof_keeps_own_point(a)) return;
     if (a->state == AOF_ON && a->published && aof_is_sound(a)) journal_tell_point(&a->journal);
 }
 

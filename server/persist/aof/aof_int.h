@@ -21,7 +21,8 @@ void aof_replace_file(struct aof *a, int fd);
 void aof_open_journal(struct aof *a, int64_t size);
 /* The files are this server's alone from now on. False: *why tells whose they are. */
 bool aof_lock(struct aof *a, struct buf *why);
-bool aof_is_sound(const struct aof *a); /* the journal has a file that it may go on with */
+bool aof_is_sound(const struct aof *a);  /* the journal has a file that it may go on with */
+bool aof_keeps_own_point(struct aof *a); /* the files must not get the stream's present position */
 
 bool aof_lock_at_start(struct aof *a); /* false: logged */
 
@@ -32,6 +33,13 @@ void aof_adoption_free(struct aof *a); /* with no job out */
 bool aof_adoption_is_idle(const struct aof *a);
 /* All is loaded: is the snapshot, which was not, worth keeping? */
 void aof_meet_snapshot(struct aof *a);
+
+/* --- aof_checkpoint.c --- */
+struct aof_checkpoint;
+/* For `checkpoint` of struct persist. */
+bool aof_checkpoint_make(void *aof, struct buf *text);
+/* Whether the snapshot that the start found has a checkpoint in the files of the manifest. Blocks. */
+bool aof_checkpoint_find(const struct aof *a, struct aof_checkpoint *out);
 
 /* --- aof_follow.c --- */
 /* The start found that the files are elsewhere, and a->place is that: brings them to `dir`, or stays there.

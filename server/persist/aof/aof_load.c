@@ -16,6 +16,7 @@
 #include "server/exec/replay_error.h"
 #include "server/exec/replay_values.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/request/keys.h"
 #include "server/keyspace/state/registry.h"
 #include "server/memory/budget/budget.h"
 #include "server/persist/aof/aof_reader.h"
@@ -44,6 +45,9 @@ struct aof_load {
     int64_t size;
     struct aof_reader reader;
     struct load *rdb; /* under way, or NULL */
+    struct aof_checkpoint checkpoint;
+    int64_t skipped;      /* bytes of the next file that the snapshot had */
+    uint64_t total_bytes; /* of all files */
     struct session session;
     struct fetch_claim values;
     bool awaits_values; /* the reader's command has not run yet */
@@ -117,7 +121,6 @@ struct aof_load *aof_load_create(struct aof *a, const struct aof_place *place, c
     state_clear(a->parts.keyspace);
     session_init(&l->session, 0, keyspace_database(a->parts.keyspace, 0), a->parts.pool, &session_ops,
                  SESSION_INTERNAL);
-    uint64_t total = 0;
     for (int i = 0; i < l->count; i++) {
         int64_t size = size_of_file(place, l->files[i].name);
         if (size < 0) {
@@ -127,9 +130,9 @@ struct aof_load *aof_load_create(struct aof *a, const struct aof_place *place, c
             return NULL;
         }
         if (l->files[i].base) a->stats.base_size = size;
-        total += (uint64_t)size;
+        l->total_bytes += (uint64_t)size;
     }
-    loading_begin(a->parts.loading, a->parts.keyspace, total, io_now_us(a->parts.io));
+    loading_begin(a->parts.loading, a->parts.keyspace, l->total_bytes, io_now_us(a->parts.io));
     return l;
 }
 
@@ -594,9 +597,10 @@ static void rdb_loaded(void *owner, const struct load_result *r) {
     read_ahead(l);
 }
 
-static void begin_rdb(struct aof_load *l) {
+/* Takes `path`. */
+static void begin_rdb(struct aof_load *l, char *path,
+                      void (*done)(void *owner, const struct load_result *r)) {
     const struct aof_parts *parts = &l->aof->parts;
-    char *path = aof_path(l->place->folder, name_of(l));
     struct load_conf conf = {.io = parts->io,
                              .keyspace = parts->keyspace,
                              .log = parts->log,
@@ -605,10 +609,48 @@ static void begin_rdb(struct aof_load *l) {
                              .aof_base = true,
                              .alone = true,
                              .key_delay_us = &parts->persist->conf.key_load_delay_us};
-    log_notice(log_of(l), l->files[l->at].base ? "Reading RDB base file on AOF loading..."
-                                               : "Reading RDB preamble from AOF file...");
-    l->rdb = load_begin(&conf, rdb_loaded, l);
+    l->rdb = load_begin(&conf, done, l);
     mem_free(path);
+}
+
+void aof_load_drop_data(struct keyspace *ks) {
+    for (int i = 0; i < ks->conf.databases; i++)
+        if (ks->databases[i]) key_flush_database(ks, ks->databases[i]);
+    unit_end(ks, NULL);
+}
+
+static void snapshot_loaded(void *owner, const struct load_result *r) {
+    struct aof_load *l = owner;
+    const struct aof_parts *parts = &l->aof->parts;
+    const struct aof_checkpoint *c = &l->checkpoint;
+    l->rdb = NULL;
+    if (r->error || r->keys + r->empty != c->keys) {
+        log_warning(log_of(l),
+                    "The snapshot %s cannot be loaded (%s). The whole append only file is replayed instead",
+                    parts->persist->conf.dbfilename, r->error ? r->error : "it lacks keys");
+        aof_load_drop_data(parts->keyspace);
+        state_clear(parts->keyspace);
+        parts->loading->total_bytes = l->total_bytes;
+        return;
+    }
+    persist_note_loaded(parts->persist, r);
+    l->aof->levels |= c->levels;
+    l->base = r->point;
+    l->position = c->group.position;
+    l->at = c->increment + l->files[0].base;
+    l->skipped = c->group.start + c->group.length;
+    l->loaded_before = (uint64_t)(parts->persist->found.file.size - l->skipped);
+}
+
+void aof_load_from_snapshot(struct aof_load *l, const struct aof_checkpoint *checkpoint) {
+    const struct aof_parts *parts = &l->aof->parts;
+    int64_t skipped = checkpoint->older_bytes + checkpoint->group.start + checkpoint->group.length;
+    log_notice(log_of(l),
+               "The snapshot %s is loaded in place of the first %lld bytes of the append only file",
+               parts->persist->conf.dbfilename, (long long)skipped);
+    l->checkpoint = *checkpoint;
+    parts->loading->total_bytes += (uint64_t)(parts->persist->found.file.size - skipped);
+    begin_rdb(l, persist_file_path(parts->persist), snapshot_loaded);
 }
 
 static enum aof_load_state read_rdb(struct aof_load *l) {
@@ -638,15 +680,19 @@ static enum aof_load_state open_file(struct aof_load *l) {
         return fail(l, text);
     }
     l->opened = true;
-    l->good = 0;
+    l->good = l->skipped;
+    l->skipped = 0;
     l->in_multi = false;
     l->session.db = keyspace_database(l->aof->parts.keyspace, 0);
     l->session.db_index = 0;
-    if (begins_as_rdb(l)) {
-        begin_rdb(l);
+    if (l->good == 0 && begins_as_rdb(l)) {
+        log_notice(log_of(l), l->files[l->at].base ? "Reading RDB base file on AOF loading..."
+                                                   : "Reading RDB preamble from AOF file...");
+        begin_rdb(l, aof_path(l->place->folder, name_of(l)), rdb_loaded);
         return AOF_LOAD_MORE;
     }
-    read_from(l, 0);
+    read_from(l, l->good);
+    l->reader.group_end = l->reader.ours_end = l->good; /* a checkpoint ends a group */
     read_ahead(l);
     return AOF_LOAD_MORE;
 }
@@ -656,8 +702,8 @@ enum aof_load_state aof_load_step(struct aof_load *l) {
     if (l->failed) return l->reading ? AOF_LOAD_WAITS : AOF_LOAD_FAILED;
     if (l->judged) return judged(l);
     if (l->at == l->count) return AOF_LOAD_DONE;
-    if (!l->opened) return open_file(l);
     if (l->rdb) return read_rdb(l);
+    if (!l->opened) return open_file(l);
     if (l->reader.fault) return judge(l); /* it had to wait for the read ahead */
     return read_commands(l);
 }

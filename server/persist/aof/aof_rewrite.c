@@ -124,6 +124,7 @@ static void rotate_done(struct io_job *job) {
         aof_manifest_deinit(&w->next);
     } else {
         aof_manifest_take(a, &w->next);
+        if (!w->anew) a->older_bytes += a->journal.size;
         aof_replace_file(a, w->increment_fd);
         aof_open_journal(a, 0);
         w->increment_ready = true;
@@ -336,6 +337,7 @@ static void begin_walk(struct aof_rewrite *w) {
     ks->levels_since_rewrite = 0;
     w->rdb = w->aof->conf.use_rdb_preamble;
     w->aof->walking = true;
+    save_points_forget_writes(w->aof->parts.persist);
     if (w->rdb)
         begin_snapshot(w);
     else
@@ -398,6 +400,7 @@ static void begin(struct aof *a) {
 static bool may_begin(struct aof *a) {
     if (a->parts.persist->data_dropped || a->parts.persist->wanted == PERSIST_SHUTDOWN) return false;
     if (a->parts.keyspace->walk || a->history || io_now_us(a->parts.io) < a->rewrite_retry_us) return false;
+    if (a->parts.persist->awaits_checkpoint) return false;
     if (a->parts.persist->held & PERSIST_MERGE) return false; /* the data is half merged */
     if (a->state == AOF_OFF) return true;
     if (a->state != AOF_ON) return false;

@@ -10,7 +10,8 @@
  *      appendonly no:    the snapshot (persist.c)
  *
  * If the snapshot and the append-only file have the same origin (origin.h), the newer one is loaded whatever
- * appendonly says, because the option may have been changed between two starts. */
+ * appendonly says, because the option may have been changed between two starts. Wherever the append-only
+ * file is loaded, a snapshot with a checkpoint in it takes the place of its beginning (aof_checkpoint.c). */
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
@@ -281,8 +282,11 @@ static bool begin_load(struct aof *a, const struct origin *origin) {
     must(a->load == NULL);
     a->load = a->preload ? aof_load_create(a, &a->preload->source, &a->preload->manifest)
                          : aof_load_create(a, &a->place, &a->manifest);
-    if (a->load) a->state = AOF_LOADING;
-    return a->load;
+    if (a->load == NULL) return false;
+    a->state = AOF_LOADING;
+    struct aof_checkpoint checkpoint;
+    if (!a->preload && aof_checkpoint_find(a, &checkpoint)) aof_load_from_snapshot(a->load, &checkpoint);
+    return true;
 }
 
 bool aof_adoption_step(struct aof *a) {

@@ -245,9 +245,9 @@ void journal_tell_point(struct journal *j) {
 }
 
 /* With find_place. */
-static void seal(struct journal *j) {
+static struct aof_group seal(struct journal *j) {
     if (j->open.len) journal_tell_point(j);
-    j->marked = false;
+    j->marked = j->seal_wanted = false;
     struct buf empty = j->flight;
     buf_clear(&empty);
     j->flight = j->open;
@@ -273,6 +273,23 @@ static void seal(struct journal *j) {
     j->open_units = 0;
     j->took_off_us = io_now_us(j->io);
     j->groups++;
+    return group;
+}
+
+bool journal_seal_with(struct journal *j, struct slice comment, struct aof_group *sealed) {
+    must(!j->in_exec);
+    j->seal_wanted = true;
+    if (j->state != JOURNAL_IDLE || j->rotation != JOURNAL_STAYS) return false;
+    size_t len = j->open.len;
+    buf_append_slice(&j->open, comment);
+    if (!find_place(j)) {
+        j->open.len = len;
+        return false;
+    }
+    *sealed = seal(j);
+    j->told = (struct aof_point){.db = -1}; /* a reader may begin behind this group */
+    take_off(j);
+    return true;
 }
 
 /* --- company ---
@@ -320,7 +337,7 @@ static bool is_gathering(const struct journal *j) {
 /* What earlier turns left open does not wait for the end of this one, which may have hundreds of requests to
  * run first. (Callbacks come between units.) */
 static void fly_on(struct journal *j) {
-    if (j->policy != JOURNAL_SYNC_ALWAYS || j->rotation != JOURNAL_STAYS) return;
+    if (j->policy != JOURNAL_SYNC_ALWAYS || j->rotation != JOURNAL_STAYS || j->seal_wanted) return;
     if (j->open.len == 0 || j->delay_us || j->syncing || is_gathering(j)) return;
     must(!j->in_exec);
     if (!find_place(j)) return;

@@ -78,6 +78,8 @@ struct journal {
     int64_t took_off_us, landed_us, gather_until_us;
     double flight_us, return_us; /* means: of a flight; until as many came as had landed */
 
+    bool seal_wanted; /* journal_seal_with was refused: the next group waits for the beginning of a turn */
+
     bool marked; /* since then no group has landed: */
     uint64_t mark_position;
     size_t mark_len; /* of `open` */
@@ -111,6 +113,9 @@ uint64_t journal_append(struct journal *j, int db_index, const struct slice *arg
 void journal_tell_point(struct journal *j);
 /* At the end of each turn, between units: sends the open group on its way if nothing is in flight. */
 void journal_turn(struct journal *j);
+/* Ends the open group with a comment line and sends it at once. Between units. False: the file is busy, so
+ * try again at the beginning of the next turn. */
+bool journal_seal_with(struct journal *j, struct slice comment, struct aof_group *sealed);
 /* Every 100 ms: frees buffers that recent groups did not need. */
 void journal_trim(struct journal *j);
 /* Of its buffers, used or not. */

@@ -98,6 +98,12 @@ size_t aof_group_line(struct aof_group *g, struct slice body, char *line) {
     return (size_t)len;
 }
 
+void aof_group_print(const struct aof_group *g, struct buf *out) {
+    char numbers[AOF_GROUP_MAX];
+    print_numbers(g, numbers, sizeof(numbers));
+    buf_printf(out, AOF_GROUP_MARK "%s %016llx", numbers, (unsigned long long)g->checksum);
+}
+
 static bool take_word(struct slice *line, struct slice *out) {
     *out = slice_take_until(line, ' ');
     return out->len > 0;

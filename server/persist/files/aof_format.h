@@ -4,6 +4,7 @@
  *      #TS:1700000000                   the time of what follows, where aof-timestamp-enabled asks for it
  *      #REPL:<id> <shift> <db> [differs]
  *                                       where the data stands in the stream that replicas follow
+ *      #CHECKPOINT:1700000000000000     a snapshot was taken at the end of this group, at that time in µs
  *      #TORC:<start> <length> <db> <position> <durable> <checksum>
  *
  * The last one stands before each group that Torc wrote at once. `length` bytes follow it, the first of them
@@ -22,11 +23,12 @@
 #include "server/persist/files/stream_point.h"
 #include <stdint.h>
 
-#define AOF_LINE_MAX   1024 /* of a line that begins with '#': what Redis reads at once */
-#define AOF_GROUP_MAX  160  /* of a group's line, its end included */
-#define AOF_GROUP_MARK "#TORC:"
-#define AOF_TIME_MARK  "#TS:"
-#define AOF_POINT_MARK "#REPL:"
+#define AOF_LINE_MAX        1024 /* of a line that begins with '#': what Redis reads at once */
+#define AOF_GROUP_MAX       160  /* of a group's line, its end included */
+#define AOF_GROUP_MARK      "#TORC:"
+#define AOF_TIME_MARK       "#TS:"
+#define AOF_POINT_MARK      "#REPL:"
+#define AOF_CHECKPOINT_MARK "#CHECKPOINT:"
 
 struct aof_group {
     int64_t start, length;
@@ -64,6 +66,8 @@ void aof_group_place(struct aof_group *g, int64_t line_at);
 /* Writes the line of a placed group that consists of `body`, and sets its checksum. Returns the line's
  * length; `line` has AOF_GROUP_MAX bytes. */
 size_t aof_group_line(struct aof_group *g, struct slice body, char *line);
+/* Appends the line of a group whose checksum is set, without the line's end. */
+void aof_group_print(const struct aof_group *g, struct buf *out);
 /* Reads a line, its end excluded. False: it is not one of a group. */
 bool aof_group_parse(struct slice line, struct aof_group *out);
 

@@ -8,6 +8,7 @@
 #include "server/rdb/rdb_in.h"
 #include "server/rdb/rdb_version.h"
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 
 #define HEAD_BYTES (16 << 10)
@@ -52,6 +53,8 @@ static void read_rdb(struct slice bytes, uint64_t beyond, struct file_head *head
         if (opcode == RDB_AUX) {
             if (!rdb_get_text(&in, &name) || !rdb_get_text(&in, &value)) break;
             if (slice_is(name.s, ORIGIN_AUX)) origin_parse(value.s, &head->origin);
+            if (slice_is(name.s, CHECKPOINT_AUX))
+                snprintf(head->checkpoint, sizeof(head->checkpoint), "%.*s", (int)value.s.len, value.s.ptr);
         } else if (opcode == RDB_FUNCTION) {
             if (!rdb_get_text(&in, &value)) break;
         } else if (opcode == RDB_SELECT_DB) {

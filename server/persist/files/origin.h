@@ -19,6 +19,7 @@
 
 #define ORIGIN_ID_CHARS 24
 #define ORIGIN_AUX      "torc-origin"
+#define CHECKPOINT_AUX  "torc-checkpoint"
 #define ORIGIN_LINE     "#ORIGIN:" /* … "\r\n" */
 
 struct origin {
@@ -42,6 +43,7 @@ static inline bool origin_same(const struct origin *a, const struct origin *b) {
 struct file_head {
     struct io_file_id file;
     struct origin origin;
+    char checkpoint[256]; /* of a snapshot (aof_checkpoint.c), or "" */
     bool has_keys;
     uint64_t keys; /* declared size of its first database; valid if has_keys */
 };

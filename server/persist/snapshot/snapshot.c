@@ -584,6 +584,7 @@ static void put_header(struct snapshot *s) {
     origin_print(&s->conf.origin, &origin);
     put_aux(s, ORIGIN_AUX, buf_slice(&origin));
     buf_deinit(&origin);
+    if (s->conf.checkpoint.len) put_aux(s, CHECKPOINT_AUX, s->conf.checkpoint);
     put_state(s);
     for (int i = 0; i < ks->conf.databases; i++) {
         const struct database *db = ks->databases[i];

@@ -43,6 +43,7 @@ struct snapshot_conf {
     const char *redis_version; /* borrowed */
     struct logger *log;        /* borrowed */
     struct origin origin;      /* of the data */
+    struct slice checkpoint;   /* for the header (aof_checkpoint.c); may be empty */
     struct io_file_id
         *known; /* borrowed: a file of that name that is not this one, nor tells the same origin, is kept
                    under another name; the new file's, when it is there. NULL: any is replaced */

@@ -1,4 +1,5 @@
-/* The whole append-only file on a disk that fails: power cuts, kills, full disks, syncs that fail.
+/* The whole append-only file, with rewrites and snapshots, on a disk that fails: power cuts, kills, full
+ * disks, syncs that fail.
  *
  * Each command of the load is a transaction that counts itself: MULTI, SET seq n, a change, EXEC. So what was
  * recovered tells by `seq` how far it goes, and must be what the first n changes make, no less than what was
@@ -6,7 +7,9 @@
 #include "common/base/mem.h"
 #include "common/io/sim.h"
 #include "server/keyspace/walk.h"
-#include "server/persist/aof/aof.h"
+#include "server/loop/loop.h"
+#include "server/persist/aof/aof_int.h"
+#include "server/persist/aof/aof_load.h"
 #include "server/persist/persist.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
@@ -41,6 +44,8 @@ struct rig {
     bool quiet; /* no more load */
 };
 
+static unsigned starts_from_snapshot;
+
 static void note_failure(void *owner, const char *error) {
     assert_non_null(strstr(error, "MISCONF"));
     ((struct rig *)owner)->told_failed = true;
@@ -57,6 +62,7 @@ static void boot(struct rig *r, const char *policy) {
     assert_true(conf_assign(r->e.conf, "appendonly", "yes", &err));
     assert_true(conf_assign(r->e.conf, "appendfsync", policy, &err));
     assert_true(conf_assign(r->e.conf, "aof-use-rdb-preamble", rng_below(&r->rng, 2) ? "yes" : "no", &err));
+    assert_true(conf_assign(r->e.conf, "stop-writes-on-bgsave-error", "no", &err));
     r->dir = "/data";
     r->persist.io = r->io;
     r->persist.keyspace = &r->e.keyspace;
@@ -77,6 +83,7 @@ static void boot(struct rig *r, const char *policy) {
     gate->owner = r;
     aof_init(&r->aof, &parts);
     assert_true(aof_start(&r->aof));
+    starts_from_snapshot += aof_checkpoint_find(&r->aof, &(struct aof_checkpoint){0});
 }
 
 static void go_down(struct rig *r) {
@@ -136,6 +143,8 @@ static void turn(void *owner) {
         while (aof_load_some(&r->aof)) {
         }
     } else if (!r->quiet) {
+        if (rng_below(&r->rng, 40) == 0) persist_save_soon(&r->persist);
+        persist_module.step[STAGE_PREPARE](&r->persist, &(struct loop){.saving = &r->quiet});
         for (unsigned i = (unsigned)rng_below(&r->rng, 4); i > 0; i--)
             change(r);
         if (rng_below(&r->rng, 60) == 0) {
@@ -196,7 +205,8 @@ static void stop_turn(void *owner) {
     struct rig *r = owner;
     io_turn(r->io, 1000);
     keyspace_set_now(&r->e.keyspace, io_wall_us(r->io) / 1000);
-    r->quiet = aof_stop(&r->aof);
+    bool is_closed = persist_close(&r->persist);
+    r->quiet = aof_stop(&r->aof) && is_closed;
 }
 
 /* The module lets go of the dead disk; nothing of that reaches it. */
@@ -281,13 +291,15 @@ static int tell_seed(void **state) {
 
 static void many_seeds(const char *policy, bool power_cut, int rounds) {
     struct rng rng = test_rng();
+    starts_from_snapshot = 0;
     for (int i = test_rounds(rounds); i > 0; i--) {
         uint64_t seed = rng_next(&rng);
         const char *one = getenv("TORC_TEST_ONE_SEED");
         under_way = one ? strtoull(one, NULL, 10) : seed;
         one_seed(under_way, policy, power_cut);
-        if (one) break;
+        if (one) return;
     }
+    assert_true(starts_from_snapshot > 0);
 }
 
 static void a_power_cut_loses_nothing_acknowledged_with_always(void **state) {
