@@ -576,6 +576,7 @@ bool persist_start(struct persist *p, struct exec *exec) {
     backpressure_init(&p->backpressure, p->io);
     if (!claim_at_start(p)) return false;
     if (p->conf.save.count) received_file_remove_stale(p->io, *p->folder, p->conf.dbfilename);
+    snapshot_file_remove_leftovers(p->io, p->log, *p->folder, p->conf.dbfilename);
     char *path = persist_file_path(p);
     int error = file_head_read(p->io, path, &p->found);
     bool ok =

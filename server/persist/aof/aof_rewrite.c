@@ -22,13 +22,15 @@
 #include "server/keyspace/walk.h"
 #include "server/persist/aof/aof_base_file.h"
 #include "server/persist/aof/aof_int.h"
+#include "server/persist/files/leftovers.h"
 #include "server/persist/persist.h"
 #include "server/persist/snapshot/snapshot.h"
 #include <errno.h>
 #include <stdio.h>
 #include <unistd.h>
 
-#define RETRY_US 1000000
+#define RETRY_US   1000000
+#define TEMP_BYTES 320
 
 struct aof_rewrite {
     struct aof *aof;
@@ -49,7 +51,7 @@ struct aof_rewrite {
     struct snapshot *snapshot;
     struct aof_base_file *commands;
     struct io_job install_job;
-    char temp[320];
+    char temp[TEMP_BYTES];
     unsigned base_levels;
     int64_t size; /* of the base, once it is in its place */
 };
@@ -353,11 +355,17 @@ void aof_rewrite_rotated(struct aof *a) {
 }
 
 /* As snapshots do it: another server may have this process id, never this appendfilename. */
-static void name_temp(struct aof_rewrite *w) {
-    const char *prefix = w->aof->place.prefix;
+static void name_temp(const struct aof *a, char out[TEMP_BYTES]) {
+    const char *prefix = a->place.prefix;
     bool usual = strcmp(prefix, "appendonly.aof") == 0;
-    snprintf(w->temp, sizeof(w->temp), "temp-rewriteaof-bg-%d%s%s", (int)getpid(), usual ? "" : "-",
+    snprintf(out, TEMP_BYTES, "temp-rewriteaof-bg-%d%s%s", (int)getpid(), usual ? "" : "-",
              usual ? ".aof" : prefix);
+}
+
+void aof_rewrite_remove_leftovers(const struct aof *a) {
+    char temp[TEMP_BYTES];
+    name_temp(a, temp);
+    leftovers_remove(a->parts.io, a->parts.log, a->place.folder, temp, NULL);
 }
 
 /* A folder that was moved took its lock file along. */
@@ -379,7 +387,7 @@ static void begin(struct aof *a) {
     w->anew = !a->published;
     w->beside = a->published && a->journal.error;
     w->increment_fd = -1;
-    name_temp(w);
+    name_temp(a, w->temp);
     a->rewrite_wanted = false;
     persist_hold(a->parts.persist, PERSIST_REWRITE, true);
     log_notice(a->parts.log, "Background append only file rewriting started");

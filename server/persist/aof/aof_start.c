@@ -319,6 +319,7 @@ void aof_adoption_free(struct aof *a) {
 static bool start_with_files(struct aof *a) {
     const struct file_head *snapshot = &a->parts.persist->found;
     received_file_remove_stale(a->parts.io, a->place.folder, a->place.prefix);
+    aof_rewrite_remove_leftovers(a);
     int error = upgrade(a);
     if (error < 0) log_warning(a->parts.log, "Error upgrading the AOF: %s", strerror(-error));
     if (error < 0 || (!manifest_has_files(a) && !rebuild_manifest(a))) return false;

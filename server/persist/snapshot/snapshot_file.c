@@ -7,6 +7,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/io/io_file.h"
+#include "server/persist/files/leftovers.h"
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
@@ -31,6 +32,14 @@ static void temp_name(struct buf *out, const char *name) {
         buf_append_str(out, name);
     else
         buf_printf(out, TEMPORARY "%d-%s", (int)getpid(), name);
+}
+
+void snapshot_file_remove_leftovers(struct io *io, struct logger *log, const char *folder, const char *name) {
+    struct buf temp = {0};
+    temp_name(&temp, name);
+    leftovers_remove(io, log, folder, buf_cstr(&temp), NULL);
+    leftovers_remove(io, log, folder, "temp-sync-0.rdb", NULL); /* of server/repl/primary/spool.c */
+    buf_deinit(&temp);
 }
 
 void snapshot_file_init(struct snapshot_file *f, struct io *io, const char *folder, const char *name) {
@@ -74,6 +83,7 @@ static bool is_open(struct snapshot_file *f) {
     if (f->makes_folder) io_disk_mkdir(f->io, f->folder, 0755);
     f->fd = io_disk_open(f->io, f->temp, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
     f->made = f->fd >= 0;
+    if (f->made) io_disk_lock(f->io, f->fd); /* see leftovers.h */
     if (f->made) return true;
     snprintf(f->error, sizeof(f->error), "Failed opening the temp RDB file %s for saving: %s", f->temp,
              strerror(-f->fd));
@@ -141,27 +151,6 @@ static bool keep_other(struct snapshot_file *f) {
     return ok;
 }
 
-/* Whether the names are equal apart from their first number, which is the process id. */
-static bool differs_only_in_pid(const char *name, const char *own) {
-    static const char digits[] = "0123456789";
-    size_t at = strcspn(own, digits);
-    if (strncmp(name, own, at) != 0 || strcmp(name, own) == 0) return false;
-    size_t len = strspn(name + at, digits);
-    return len && strcmp(name + at + len, own + at + strspn(own + at, digits)) == 0;
-}
-
-/* Only the holder of our lock writes a temporary file of this name and origin, so its process has ended. */
-static void remove_if_abandoned(void *owner, const char *name) {
-    const struct snapshot_file *f = owner;
-    if (!differs_only_in_pid(name, strrchr(f->temp, '/') + 1)) return;
-    char *path = path_in(f->folder, name);
-    struct file_head head;
-    if (file_head_read(f->io, path, &head) == 0 && origin_same(&head.origin, &f->origin) &&
-        io_disk_unlink(f->io, path) == 0)
-        log_notice(f->log, "Removed %s, an unfinished snapshot of an earlier process", path);
-    mem_free(path);
-}
-
 /* A start prefers the append-only file, so what was saved must survive a power cut there too. After an error,
  * the journal's own sync fails as well, and reports it. */
 static void sync_increment(struct io *io, const char *path) {
@@ -188,7 +177,8 @@ void snapshot_file_commit(struct snapshot_file *f) {
     io_disk_identify(f->io, f->path, &f->known);
     failed(f, "Error making the new name of the DB file durable", io_disk_sync_dir(f->io, f->folder));
     bool is_locked = f->keeps_others || f->makes_folder; /* a save, or a base of the append-only file */
-    if (is_locked && f->error[0] == 0) io_disk_list(f->io, f->folder, remove_if_abandoned, f);
+    if (is_locked && f->error[0] == 0)
+        leftovers_remove(f->io, f->log, f->folder, strrchr(f->temp, '/') + 1, &f->origin);
     io_lockfile_release(&f->lock);
 }
 

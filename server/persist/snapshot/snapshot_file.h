@@ -30,6 +30,8 @@ struct snapshot_file {
     char error[256]; /* "" while all went well */
 };
 
+/* At the start: removes unfinished snapshots for `name`, and those for replicas. */
+void snapshot_file_remove_leftovers(struct io *io, struct logger *log, const char *folder, const char *name);
 /* The names are copied. */
 void snapshot_file_init(struct snapshot_file *f, struct io *io, const char *folder, const char *name);
 void snapshot_file_deinit(struct snapshot_file *f);
