@@ -270,9 +270,11 @@ static bool abort_shutdown(struct system *sys) {
     return true;
 }
 
-/* Only a restart from the AOF brings back the values that cannot be read from disk. */
+/* Only a restart from the AOF brings back the values that cannot be read from disk. And a disk that has no
+ * room for a second copy of the data must not prevent a stop. */
 static bool aof_stands_in(const struct system *sys, const char *error) {
-    if (sys->needs_snapshot || !strstr(error, DAMAGE_WALK_ERROR)) return false;
+    if (sys->needs_snapshot || !(strstr(error, DAMAGE_WALK_ERROR) || strstr(error, strerror(ENOSPC))))
+        return false;
     if (sys->aof->state != AOF_ON || aof_shutdown_obstacle(sys->aof)) return false;
     log_warning(sys->log,
                 "Exiting without a final snapshot. Only the AOF has all the data, so keep appendonly on.");
