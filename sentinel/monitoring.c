@@ -12,10 +12,10 @@ static const struct command_context *monitored_context(struct monitoring *m) {
 
 /* Writes the number of each kind that occurs, and frees the findings. Returns the number of problems. */
 static unsigned write_counts(struct findings *found, const char *group, struct buf *page) {
-    unsigned counts[FINDING_NOT_SERVING + 1] = {0}, problems = found->problem_count;
+    unsigned counts[FINDING_KINDS] = {0}, problems = found->problem_count;
     for (unsigned i = 0; i < found->count; i++)
         counts[found->all[i].kind]++;
-    for (enum finding_kind kind = 0; kind <= FINDING_NOT_SERVING; kind++) {
+    for (enum finding_kind kind = 0; kind < FINDING_KINDS; kind++) {
         if (counts[kind] == 0) continue;
         buf_append_str(page, "torc_health_findings{group=\"");
         prometheus_label(page, slice_of(group));

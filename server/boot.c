@@ -463,11 +463,6 @@ static void start_compression(struct server *s) {
     s->system.compression = &s->compression;
 }
 
-static bool persists(void *server) {
-    const struct server *s = server;
-    return s->persist.conf.save.count > 0 || s->aof.conf.appendonly;
-}
-
 static bool start_disk(struct server *s) {
     return disk_start(&s->disk, &(struct disk_parts){.io = s->io,
                                                      .log = &s->log,
@@ -477,7 +472,6 @@ static bool start_disk(struct server *s) {
                                                      .is_incomplete = data_is_incomplete,
                                                      .server = s,
                                                      .dir = (const char *const *)&s->compat.dir,
-                                                     .persists = persists,
                                                      .client_memory = net_counted_memory,
                                                      .net = s->net,
                                                      .comes_into_use = &s->modules.more_are_in_use,
@@ -717,6 +711,8 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     config_commands_init(&s->config, s->conf, &s->files, &s->exec_conf);
     s->config.loading = &s->persist.loading;
     init_aof(s);
+    space_watch_init(&s->space, &s->aof, &s->disk, &s->compression);
+    reclaim_init(&s->reclaim, &s->aof);
     exec_limit_replies(s->exec, &s->pool);
     memory_gate_register(&s->memory_gate, s->exec, &s->keyspace, s->loop.measured);
     operation_locks_init(&s->operation_locks,
@@ -780,6 +776,8 @@ void server_destroy(struct server **server) {
     shared_deinit(&s->shared);
     data_transfer_deinit(&s->transfer);
     backup_schedule_deinit(&s->backups);
+    space_watch_deinit(&s->space);
+    reclaim_deinit(&s->reclaim);
     while (s->persist.io && !persist_close(&s->persist))
         io_turn(s->io, -1);
     persist_deinit(&s->persist);

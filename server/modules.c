@@ -130,6 +130,8 @@ static void list_modules(struct server *s) {
         {&tail_module, s->pubsub},
         {&safety_module, &s->guard}, /* before aof and repl, which send what it asks for */
         {&aof_module, &s->aof},      /* behind the background work that writes to it */
+        {&space_watch_module, &s->space},
+        {&reclaim_module, &s->reclaim},
         {&repl_module, &s->repl},
         {&guard_module, &s->guard},
         {&shared_module, &s->shared},

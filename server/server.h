@@ -43,6 +43,8 @@
 #include "server/persist/aof/aof.h"
 #include "server/persist/aof/loading.h"
 #include "server/persist/persist.h"
+#include "server/persist/space/reclaim.h"
+#include "server/persist/space/space_watch.h"
 #include "server/pubsub/pubsub.h"
 #include "server/repl/repl.h"
 #include "server/script/scripts.h"
@@ -99,6 +101,8 @@ struct server {
     struct persist persist;
     struct loading loading;
     struct aof aof;
+    struct space_watch space;
+    struct reclaim reclaim;
     struct repl repl;
     struct guard guard;
     struct migration migration;

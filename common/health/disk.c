@@ -43,7 +43,6 @@ static void find_full(struct slice info, const char *title, const char *group, s
 
 void disk_find_problems(struct slice info, const char *title, const char *group, struct findings *out) {
     long long damaged = info_text_int(info, "disk_damaged_keys");
-    long long shortfall = info_text_int(info, "disk_shortfall_bytes");
     if (info_text_int(info, "disk_halts_loading")) {
         findings_add(out, FINDING_PROBLEM, group,
                      "%s has stopped loading or replicating, because neither its disk nor its machine's "
@@ -69,15 +68,6 @@ void disk_find_problems(struct slice info, const char *title, const char *group,
                      title);
         findings_fix(out, "Set its disk-dir to a folder on a disk, and restart it.");
         findings_fix_with_file(out, "Set 'disk-dir' to a folder on a disk" FIX_THEN_APPLY);
-    }
-    if (shortfall) {
-        findings_add(out, FINDING_NOTICE, group,
-                     "%s has a maxdisk that exceeds the room in its file system by %lld MB, so writes will "
-                     "fail before it is reached.",
-                     title, (shortfall >> 20) + 1);
-        findings_fix(
-            out,
-            "Lower maxdisk, or free space in its disk-dir, or else its dir. Snapshots there need room too.");
     }
     if (info_text_is(info, "disk_status", "failing")) {
         findings_add(out, FINDING_PROBLEM, group, "%s cannot write values to its disk.", title);

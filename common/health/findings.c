@@ -11,7 +11,8 @@
 static const char *const kind_names[] = {
     [FINDING_NOTICE] = "notice",           [FINDING_PROBLEM] = "problem",
     [FINDING_PLACEMENT] = "placement",     [FINDING_INDEXING] = "indexing",
-    [FINDING_NO_FAILOVER] = "no-failover", [FINDING_NOT_SERVING] = "not-serving"};
+    [FINDING_NO_FAILOVER] = "no-failover", [FINDING_NOT_SERVING] = "not-serving",
+    [FINDING_CAPACITY] = "capacity"};
 
 const char *finding_kind_name(enum finding_kind kind) {
     return kind_names[kind];

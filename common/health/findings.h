@@ -14,7 +14,10 @@ enum finding_kind {
     FINDING_PROBLEM,     /* needs an operator, although clients are served and a failover could happen */
     FINDING_NO_FAILOVER, /* a problem: a failed primary could not be replaced */
     FINDING_NOT_SERVING, /* a problem: clients get errors or no replies */
+    FINDING_CAPACITY,    /* a problem that is yet to hurt: a file system will fill up */
 };
+
+#define FINDING_KINDS (FINDING_CAPACITY + 1)
 
 struct finding {
     enum finding_kind kind;
@@ -41,12 +44,13 @@ void findings_fix_with_file(struct findings *f, const char *fmt, ...) __attribut
 #define FIX_THEN_APPLY " in the deployment file, and run 'torc-ctl apply'."
 #define FIX_THEN_UP_AND_APPLY                                                                                \
     " in the deployment file, run 'torc-ctl up' on each machine, and then 'torc-ctl apply'."
+#define FIX_FULL_DISK "If its disk is full, see 'Recover from a full disk' in docs/operations/space.md."
 #define FIX_START_ON_HOST                                                                                    \
     "Run 'torc-ctl up' on %s. If that machine has a new address or is gone for good, replace its "           \
     "entry" FIX_THEN_UP_AND_APPLY
 /* Whether it is a problem that waiting, or a process that starts, may cure. */
 static inline bool finding_is_acute(const struct finding *f) {
-    return f->kind != FINDING_NOTICE && f->kind != FINDING_PLACEMENT;
+    return f->kind != FINDING_NOTICE && f->kind != FINDING_PLACEMENT && f->kind != FINDING_CAPACITY;
 }
 bool findings_are_acute(const struct findings *f); /* whether any is */
 /* The first finding of this kind, or NULL. */

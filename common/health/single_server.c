@@ -1,6 +1,7 @@
 /* A field that INFO lacks, as that of Redis or of an older release does, gives no finding. */
 #include "common/health/single_server.h"
 #include "common/health/disk.h"
+#include "common/health/file_systems.h"
 #include "common/health/refusals.h"
 #include "common/metrics/info_text.h"
 
@@ -25,12 +26,16 @@ void single_server_check(struct slice info, struct findings *out) {
     }
     refusals_find(info, "The server", NULL, out);
     disk_find_problems(info, "The server", NULL, out);
+    struct file_systems file_systems = {0};
+    file_systems_add(&file_systems, info, "this server");
+    file_systems_find_problems(&file_systems, out);
+    file_systems_deinit(&file_systems);
     if (info_text_is(info, "rdb_last_bgsave_status", "err") ||
         info_text_is(info, "aof_last_bgrewrite_status", "err") ||
         info_text_is(info, "aof_last_write_status", "err")) {
         findings_add(out, FINDING_PROBLEM, NULL,
                      "The server's last attempt to write its data to disk has failed.");
-        findings_fix(out, "Make its dir writable, or free space there.");
+        findings_fix(out, "Make its dir writable. " FIX_FULL_DISK);
     }
     if (info_text_field(info, "guard_group").len)
         findings_add(out, FINDING_NOTICE, NULL,

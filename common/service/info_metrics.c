@@ -227,6 +227,12 @@ static bool label_index(const struct field *f, struct buf *labels) {
     return true;
 }
 
+static bool label_file_system(const struct field *f, struct buf *labels) {
+    if (info_text_index(f->name, "file_system") < 0) return false;
+    add_label(labels, "file_system", info_text_item(f->value, "id"));
+    return true;
+}
+
 static bool label_replica(const struct field *f, struct buf *labels) {
     if (info_text_index(f->name, "slave") < 0) return false;
     add_label(labels, "slave_ip", info_text_item(f->value, "ip"));
@@ -271,6 +277,11 @@ static const struct list_metric {
      1},
     {"redis_sentinel_master_slaves", "gauge", "Replicas of a group.", label_group, "slaves", 1},
     {"redis_sentinel_master_sentinels", "gauge", "Sentinels of a group.", label_group, "sentinels", 1},
+    {"torc_file_system_free_bytes", "gauge", "Free space in a file system.", label_file_system, "free", 1},
+    {"torc_file_system_files_bytes", "gauge", "What this server's data files take there.", label_file_system,
+     "files", 1},
+    {"torc_file_system_peak_bytes", "gauge", "What they will take at their peak.", label_file_system, "peak",
+     1},
     {"torc_search_index_documents", "gauge", "Documents in a search index.", label_index, "documents", 1},
     {"torc_search_index_bytes", "gauge", "Its memory.", label_index, "bytes", 1},
     {"torc_search_index_progress", "gauge", "The part of it that is built.", label_index, "progress", 1},

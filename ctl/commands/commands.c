@@ -47,6 +47,9 @@ const struct ctl_command ctl_commands[] = {
     {"failover", CTL_TOPIC_REPAIR, ctl_failover, 1, 2, CTL_NEEDS_SENTINEL | CTL_TESTS_PROXIES,
      "failover group\tpromote a replica without losing writes\n"
      "failover group --force\tpromote even if acknowledged writes may be lost\n"},
+    {"reclaim", CTL_TOPIC_REPAIR, ctl_reclaim, 0, 1, CTL_HAS_SERVER,
+     "reclaim\tmake room on this machine's full disk, by writing the servers' files anew\n"
+     "  [--force]\tif nothing else fits, delete a server's only copy on disk first\n"},
     {"spread", CTL_TOPIC_PLACE, ctl_spread, 0, 0,
      CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN | CTL_TESTS_PROXIES,
      "spread\teven out the primaries over the machines, with the fewest planned failovers\n"},

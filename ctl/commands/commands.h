@@ -56,7 +56,7 @@ bool ctl_send_when_located(struct ctl *c, const char *word, const char *name, co
                            const char *flag);
 ctl_command_fn ctl_home;
 ctl_command_fn ctl_apply, ctl_describe;
-ctl_command_fn ctl_failover, ctl_spread;
+ctl_command_fn ctl_failover, ctl_spread, ctl_reclaim;
 ctl_command_fn ctl_slots, ctl_pin, ctl_unpin;
 ctl_command_fn ctl_add_shard, ctl_remove_shard, ctl_rebalance, ctl_move, ctl_watch, ctl_cancel;
 ctl_command_fn ctl_colocate;

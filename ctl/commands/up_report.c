@@ -1,9 +1,10 @@
 /* "Ready" means that the comparison of `apply` finds nothing to do, has seen every process, and that the data
- * is whole and fits. */
+ * is whole and fits into memory and disk. */
 #include "ctl/commands/up_report.h"
 #include "common/health/operations.h"
 #include "common/io/io_file.h"
 #include "common/memory/fits.h"
+#include "common/memory/space.h"
 #include "common/protocol/errors.h"
 #include "ctl/apply/apply.h"
 #include "ctl/apply/loans.h"
@@ -33,6 +34,7 @@ static bool is_shown(const struct up_report *r, const struct finding *f) {
     if (g && g->member_count == 1 && error_is(slice_of(f->text), ERROR_FOUND_NO_REPLICA))
         return r->machine->deployment->replicas != 0;
     return r->machine->deployment->replicas || f->kind == FINDING_NOT_SERVING ||
+           f->kind == FINDING_CAPACITY ||
            (f->kind == FINDING_PROBLEM && (g || r->view->record.sentinel_count > 1));
 }
 
@@ -101,6 +103,27 @@ static bool check_data(struct apply *a) {
     return false;
 }
 
+/* A server learns of a full disk only when a write fails, and the sentinels learn of that later still. */
+static bool check_disks(struct apply *a) {
+    LAYOUT_FOR(p, &a->layout) {
+        struct local_process local;
+        struct space s = {.next_file = 1};
+        if (p->kind != PROCESS_SERVER || p->is_by_hand || !machine_has(&a->machine, p) || !apply_reach(a, p))
+            continue;
+        bool refuses_writes = ctl_is_error(ctl_command(&a->link, "PING", NULL), ERROR_MISCONF);
+        struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", "persistence", NULL));
+        machine_process(&a->machine, p->kind, p->port, &local);
+        space_read_next(&info, &s);
+        s.free = capacity_free_bytes(local.folder);
+        if (!refuses_writes && !space_is_exhausted(&s)) continue;
+        plan_note(&a->notices, "The server %s %s. " FIX_FULL_DISK, ADDRESS_OF(p).text,
+                  refuses_writes ? "cannot save its data, and refuses writes"
+                                 : "has no room for its next snapshot or rewrite, so writes will fail");
+        return false;
+    }
+    return true;
+}
+
 static void say_differences(const struct apply *a) {
     struct ctl *c = a->c;
     struct buf text = {0};
@@ -165,7 +188,8 @@ bool up_report(const struct up_report *r) {
     is_ready &= !r->awaits_server;
     bool is_empty = is_compared && a.obstacles.count == 0 && !a.has_keys;
     if (is_ready) loans_await(&a, r->deadline_us);
-    bool is_data_sound = is_ready && check_data(&a) && !a.has_lost_keys && !r->lacks_memory;
+    bool is_data_sound =
+        is_ready && check_disks(&a) && check_data(&a) && !a.has_lost_keys && !r->lacks_memory;
     if (!waits) {
         if (is_compared) passwords_note(&a);
         if (is_compared) file_users_note(&a, is_ready);

@@ -6,6 +6,7 @@
 #include "ctl/deployment/machine.h"
 
 void capacity_warn_here(const struct machine *m, const struct layout *l);
+uint64_t capacity_free_bytes(const char *folder); /* of its file system; UINT64_MAX if that is not known */
 /* With a percentage as `memory`. It asks one server of each machine. */
 void capacity_warn_of_unlike_machines(const struct machine *m, const struct layout *l);
 /* Both. Also asks one server of each other machine for its memory. The sentinels report those machines'

@@ -26,7 +26,7 @@ static void check_withdrawal(const struct health *h, const struct record_group *
 static health_deployment_check *const deployment_checks[] = {
     check_record,  check_slot_owners,     check_plan,          check_operations,       check_voters,
     check_standby, check_sentinel_logins, check_shard_backups, check_shard_safeguards, check_losses,
-    check_sites,   check_pin_homes,       check_spread,
+    check_sites,   check_pin_homes,       check_spread,        check_machines,
 };
 
 static health_group_check *const group_checks[] = {

@@ -67,6 +67,9 @@ health_group_check check_group_backups;
 /* verify_results.c */
 health_group_check check_copies;
 
+/* --- machines.c --- */
+health_deployment_check check_machines;
+
 /* --- operations.c --- */
 health_deployment_check check_operations;
 

@@ -104,10 +104,9 @@ static bool report_disk(const struct subject *x, enum finding_kind kind, struct 
             "Its snapshots fail while it has damaged keys. Deal with those first, and run BGSAVE on it.");
         return true;
     }
-    findings_fix(
-        out,
-        "Make its folder writable (chmod, df, mount -o remount,rw), or run 'CONFIG SET dir PATH' on it.");
-    findings_fix_with_file(out, "Make its folder writable (chmod, df, mount -o remount,rw).");
+    findings_fix(out, "Make its folder writable (chmod, df, mount -o remount,rw), or run 'CONFIG SET dir "
+                      "PATH' on it. " FIX_FULL_DISK);
+    findings_fix_with_file(out, "Make its folder writable (chmod, df, mount -o remount,rw). " FIX_FULL_DISK);
     return true;
 }
 

@@ -50,6 +50,10 @@ static void cmd_bgsave(struct call *call) {
         cancel_bgsave(call);
         return;
     }
+    if (call->argc >= 2 && slice_is(call->argv[1], "reclaim")) {
+        p->reclaim(p->reclaimer, call);
+        return;
+    }
     bool schedule = call->argc == 2 && slice_is(call->argv[1], "schedule");
     if (call->argc > 1 && !schedule) {
         resp_error(call->reply, ERR_SYNTAX);

@@ -51,7 +51,8 @@ enum persist_holder {
     PERSIST_SYNC = 2,
     PERSIST_DISCARDED = 4,
     PERSIST_MERGE = 8,
-    PERSIST_BACKUP = 16
+    PERSIST_BACKUP = 16,
+    PERSIST_RECLAIM = 32
 };
 
 struct persist_stats {
@@ -144,6 +145,9 @@ struct persist {
     void *aof;
     bool awaits_checkpoint;
     struct stream_point loaded; /* what the file at the start said of it */
+
+    void (*reclaim)(void *reclaimer, struct call *call); /* runs BGSAVE RECLAIM */
+    void *reclaimer;
 };
 
 /* Declares the options, before loading. `p` is borrowed, zero-initialised, and outlives the conf. */

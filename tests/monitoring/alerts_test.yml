@@ -203,6 +203,29 @@ tests:
       - {series: 'redis_instance_info{job="torc-server",instance="a",maxmemory_policy="noeviction"}', values: 1x30}
     alert_rule_test: [{eval_time: 30m, alertname: TorcMemoryNearLimit, exp_alerts: []}]
 
+  # Each of a and b would fit their shared disk alone.
+  - interval: 1m
+    input_series:
+      - {series: 'torc_file_system_peak_bytes{job="torc-server",instance="a",file_system="1"}', values: 60x30}
+      - {series: 'torc_file_system_peak_bytes{job="torc-server",instance="b",file_system="1"}', values: 20x15 40x15}
+      - {series: 'torc_file_system_files_bytes{job="torc-server",instance="a",file_system="1"}', values: 20x30}
+      - {series: 'torc_file_system_files_bytes{job="torc-server",instance="b",file_system="1"}', values: 10x30}
+      - {series: 'torc_file_system_free_bytes{job="torc-server",instance="a",file_system="1"}', values: 70x30}
+      - {series: 'torc_file_system_free_bytes{job="torc-server",instance="b",file_system="1"}', values: 70x30}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: TorcDiskSpaceLow, exp_alerts: []}
+      - eval_time: 30m
+        alertname: TorcDiskSpaceLow
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, file_system: '1', severity: warning}
+            exp_annotations:
+              summary: a will refuse writes, because the data files outgrow its disk.
+              runbook: docs/operations/alerts.md#torcdiskspacelow
+          - exp_labels: {job: torc-server, instance: b, file_system: '1', severity: warning}
+            exp_annotations:
+              summary: b will refuse writes, because the data files outgrow its disk.
+              runbook: docs/operations/alerts.md#torcdiskspacelow
+
   # Memory is full by design while the disk makes room, and so is the disk of a cache.
   - interval: 1m
     input_series:

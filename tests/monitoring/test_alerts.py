@@ -5,6 +5,7 @@ harmless, and no critical alert may fire. The cases of one test share their Prom
 import contextlib
 import json
 import os
+import shutil
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -132,6 +133,14 @@ def a_disk_fails(sandbox, _):
     sandbox.on_close(server.kill)
     (server.folder / "dump.rdb").mkdir()
     server.client().bgsave()
+    yield lambda: can_write(server)
+
+
+@case(WITHOUT_SENTINELS, "TorcDiskSpaceLow")
+def the_files_will_outgrow_the_disk(sandbox, _):
+    server = sandbox.server("--appendonly", "yes", start=False)
+    yield [server]
+    server.run("CONFIG", "SET", "auto-aof-rewrite-min-size", shutil.disk_usage(server.folder).total)
     yield lambda: can_write(server)
 
 

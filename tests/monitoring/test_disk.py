@@ -104,6 +104,14 @@ def test_a_maxdisk_beyond_the_file_system_is_a_notice(sandbox):
     assert server.log().count("has room for only") == 1
 
 
+def test_the_memory_limits_of_one_machine_are_added_up(sandbox):
+    deployment = Deployment(sandbox, {"one": 1, "two": 1}, use_ctl=True, tolerant=True).start()
+    limit = deployment.servers[0].info("memory")["total_system_memory"] * 3 // 5
+    for count, server in enumerate(deployment.servers):
+        server.run("CONFIG", "SET", "maxmemory", limit)
+        assert [f["kind"] for f in findings(deployment) if "in all, but that machine" in f["text"]] == ["notice"] * count
+
+
 def test_only_what_cannot_leave_counts_as_unmovable(sandbox):
     server = sandbox.server(*SMALL_DISK, "--maxmemory", "24mb", "--maxdisk", "128mb")
     client, empty = server.client(), server.info("memory")["used_memory"]

@@ -190,7 +190,7 @@ groups:
       - alert: TorcCheckFails
         expr: >-
           max without (instance, pod, node)
-          (torc_health_findings{kind!~"notice|no-failover"} and on (job, instance) torc_sentinel_majority == 1)
+          (torc_health_findings{kind!~"notice|no-failover|capacity"} and on (job, instance) torc_sentinel_majority == 1)
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -230,6 +230,17 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} will soon refuse writes for lack of memory.'
           runbook: docs/operations/alerts.md#torcmemorynearlimit
+
+      - alert: TorcDiskSpaceLow
+        expr: >-
+          torc_file_system_peak_bytes > 0 and on (file_system)
+          sum by (file_system) (torc_file_system_peak_bytes)
+          > 0.9 * (max by (file_system) (torc_file_system_free_bytes) + sum by (file_system) (torc_file_system_files_bytes))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} will refuse writes, because the data files outgrow its disk.'
+          runbook: docs/operations/alerts.md#torcdiskspacelow
 
       - alert: TorcDiskNearLimit
         expr: >-

@@ -311,6 +311,9 @@ BGSAVE -1
     operation? oneof
       schedule token SCHEDULE since=3.2.2
       cancel token CANCEL since=8.1.0
+      reclaim-block block
+        reclaim token RECLAIM
+        force? token FORCE
   reply       simple
 
 COMMAND -1

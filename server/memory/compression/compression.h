@@ -12,6 +12,7 @@ void compression_start(struct compression *c, const struct compression_parts *pa
 /* Values that are still compressed keep their dictionaries. May be called without compression_start. */
 void compression_deinit(struct compression *c);
 void compression_register_info(void *c, struct info_registry *registry);
+uint64_t compression_saved_bytes(const struct compression *c);
 
 /* Call after each slice of loading a file. */
 void compression_file_progressed(struct compression *c);

@@ -41,6 +41,10 @@ static void write_fields(struct buf *out, void *module) {
     info_write_fields(out, fields, INFO_COUNT(fields), &f);
 }
 
+uint64_t compression_saved_bytes(const struct compression *c) {
+    return rounds_totals(c).saved_bytes;
+}
+
 void compression_register_info(void *c, struct info_registry *registry) {
     static const struct info_section section = {"memory", "Memory", INFO_DEFAULT, INFO_RANK_MEMORY + 60,
                                                 write_fields};

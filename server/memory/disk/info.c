@@ -73,7 +73,7 @@ static void write_section(struct buf *out, void *module) {
             facts.disk_room ? bytes_above(segments_capacity(f->limit, f->segment_bytes), facts.disk_used) : 0,
         .file_bytes = (uint64_t)f->count * f->segment_bytes,
         .buffer_bytes = f->buffer_bytes,
-        .shortfall_bytes = is_on ? o->watch.shortfall_bytes : 0,
+        .shortfall_bytes = is_on ? o->shortfall_bytes : 0,
         .unmovable_bytes = is_on ? facts.unmovable : 0,
         .halts_loading = is_on && o->halts_loading,
         .status = status_of(o),

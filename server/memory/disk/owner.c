@@ -288,9 +288,6 @@ static void tick_second(void *self, struct loop *loop) {
     struct disk_owner *o = self;
     if (!is_open(o)) return;
     warn_of_full_memory(o);
-    if (o->parts.measured && !o->is_all_cold)
-        disk_watch_file_system(&o->watch, o->disk, disk_wanted_folder(o), o->conf.maxdisk,
-                               o->parts.persists(o->parts.server) ? *o->parts.dir : NULL);
     segments_tick(&o->disk->file);
     spill_tick(o->disk);
     if (!*o->parts.loading) damage_search_tick(o->disk);
@@ -320,7 +317,7 @@ void disk_drain(struct disk_owner *o) {
     cleaner_stop(o->disk);
     for (;; io_turn(o->parts.io, -1)) {
         fetch_step(o->disk, &(struct budget){.steps = INT64_MAX});
-        if (!segments_have_jobs(&o->disk->file) && o->watch.job_folder == NULL) break;
+        if (!segments_have_jobs(&o->disk->file)) break;
     }
     damage_search_end(o->disk);
     fetch_deinit(o->disk);

@@ -23,7 +23,6 @@ struct disk_parts {
     struct exec *exec;
     const char *const *dir;
     const bool *loading;
-    bool (*persists)(void *server);      /* by save points or the AOF */
     bool (*is_incomplete)(void *server); /* during a load or a full sync */
     void *server;
     size_t (*client_memory)(void *net);
@@ -58,9 +57,10 @@ struct disk_owner {
     bool has_accepted_data;
     const char *advice; /* the latest of disk_advise */
     struct disk_watch watch;
-    bool is_all_cold;     /* TORC_TEST_ALL_COLD */
-    size_t buffer_bytes;  /* they last only as long as a write, a read or a repair */
-    size_t request_bytes; /* values leave again when their requests have run */
+    uint64_t shortfall_bytes; /* of maxdisk, that the file system cannot hold; set by server/persist/space */
+    bool is_all_cold;         /* TORC_TEST_ALL_COLD */
+    size_t buffer_bytes;      /* they last only as long as a write, a read or a repair */
+    size_t request_bytes;     /* values leave again when their requests have run */
 };
 
 /* What no single option shows. It needs no disk_start, so that --check finds it too. */
