@@ -113,7 +113,8 @@ static bool confirm_halt(struct down *d, struct running_process *p) {
         return ctl_error(
             d->c,
             "the server %s of %s cannot save its data (%s), so it keeps running with all of it. Make "
-            "its folder writable, or room there with 'torc-ctl reclaim'. Then repeat this command, or serve "
+            "its folder writable, or make room there with 'torc-ctl reclaim'. Then repeat this command, or "
+            "serve "
             "clients "
             "again with %s. If values cannot be read from disk, serve clients again, and delete or overwrite "
             "the keys that VERIFY DAMAGED lists",

@@ -276,3 +276,23 @@ def test_a_deployment_that_is_down_on_a_full_disk(sandbox, disks):
         snapshot.unlink()
     machine.up()
     assert_has(machine.client(), values)
+
+
+def test_a_machine_recovers_beside_its_replicas(sandbox, disks):
+    """Its server is the primary at first, and follows another one afterwards."""
+    d = FileDeployment(sandbox, shards=1, replicas=2, acks=1, options={"auto-aof-rewrite-min-size": "1gb"})
+    disk = disks.mount(d[0].folder, 40)
+    d.up()
+    own = d[0].client(d.settings["ports"]["server"])
+    assert own.info("replication")["role"] == "master"
+    values = store(d[1].client(), 60)
+    disk.fill(leave_bytes=8 * MB)
+    for key in list(values) * 3:
+        values[key] = os.urandom(VALUE_BYTES)
+        wait_until(lambda key=key: succeeds(d[1].client().set, key, values[key]), "the write succeeds, if need be after a failover")
+    assert not succeeds(own.ping)
+    d[0].ctl("--yes", "reclaim", "--force")
+    wait_until(lambda: d[0].ctl("check", "--ignore-placement", check=False).returncode == 0, "the shard is healthy again")
+    d[0].ctl("verify")
+    assert_has(d[0].client(), values)
+    disk.unfill()
