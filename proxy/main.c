@@ -8,6 +8,7 @@
 #include "common/conf/conf_describe.h"
 #include "common/conf/conf_posix.h"
 #include "common/service/halt.h"
+#include "common/service/log_writer.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"
 #include "common/service/restart_check.h"
@@ -200,6 +201,7 @@ static int run(struct proxy *p) {
     if (!halt_allows_start(conf_file(p->services[0].conf))) return HALT_EXIT_CODE;
     handover_take(&p->inherited);
     supervisor_start(supervisor_of(p), &p->log, "/var/run/torc-proxy.pid", p->inherited.count > 0);
+    log_writer_start(&p->log);
     for (unsigned i = 1; i < p->count; i++)
         p->services[i].options.supervisor.found = supervisor_of(p)->found; /* for INFO */
     log_notice(&p->log, "oO0OoO0OoO0Oo Torc is starting oO0OoO0OoO0Oo");

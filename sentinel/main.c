@@ -8,6 +8,7 @@
 #include "common/conf/conf_describe.h"
 #include "common/conf/conf_posix.h"
 #include "common/service/halt.h"
+#include "common/service/log_writer.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"
 #include "common/service/restart_check.h"
@@ -51,6 +52,7 @@ static bool enter_folder(struct service *s) {
 }
 
 static int run(struct service *s) {
+    log_writer_start(&s->log);
     log_notice(&s->log, "oO0OoO0OoO0Oo Torc is starting oO0OoO0OoO0Oo");
     log_notice(&s->log, "Torc sentinel version=%s, pid=%d, just started", TORC_VERSION, (int)getpid());
     conf_log_no_effect(s->conf);

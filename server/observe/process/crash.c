@@ -5,6 +5,7 @@
 #include "server/observe/process/crash.h"
 #include "common/base/panic.h"
 #include "common/metrics/info.h"
+#include "common/service/log_writer.h"
 #include "server/observe/process/stack.h"
 #include "server/observe/trace/redact.h"
 #include <signal.h>
@@ -100,6 +101,7 @@ static void begin_report(void) {
     struct itimerval end = {.it_value = {context.patience_ms / 1000, context.patience_ms % 1000 * 1000}};
     sigset_t alarm;
     reporting = 1;
+    log_writer_bypass();
     signal(SIGALRM, SIG_DFL);
     sigemptyset(&alarm);
     sigaddset(&alarm, SIGALRM);

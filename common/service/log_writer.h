@@ -1,0 +1,15 @@
+/* Keeps a process running while its log cannot be written, as on a disk that hangs.
+ *
+ * A thread writes the lines. Their callers still wait for that, so a line is in the file before the reply
+ * that follows it. But once a caller has waited in vain, lines only queue up until the thread is back. */
+#ifndef TORC_SERVICE_LOG_WRITER_H
+#define TORC_SERVICE_LOG_WRITER_H
+
+#include "common/base/log.h"
+
+/* For one logger of a process, after any fork into the background. A logger with a sink stays as it is. */
+void log_writer_start(struct logger *log);
+/* For a crash report, which may take no lock: callers write their lines themselves from now on. */
+void log_writer_bypass(void);
+
+#endif
