@@ -88,7 +88,7 @@ static void switch_primary(struct service *s, const struct record_group *g) {
         event_emit_switch(&s->events, g, settings, to, strcmp(promoter, s->peers.id) == 0);
     }
     settings_move(settings, to->host, to->port);
-    s->context.config_dirty = true;
+    s->file_lacks_record = true;
 }
 
 static void emit_new_members(struct service *s, const struct record_group *old, const struct record_group *g,
@@ -107,7 +107,7 @@ static void emit_removed_groups(struct service *s, const struct record *before, 
     for (unsigned i = 0; i < before->group_count; i++) {
         if (record_group_near(now, slice_of(before->groups[i].name), i)) continue;
         event_emit_member(&s->events, "-monitor", &before->groups[i], NULL, "");
-        s->context.config_dirty = true;
+        s->file_lacks_record = true;
     }
 }
 
@@ -127,7 +127,7 @@ static void on_record(void *owner, const struct record *before, const struct rec
         struct group_settings *settings = settings_find(&s->options.settings, slice_of(g->name));
         if (settings == NULL) continue;
         emit_new_members(s, old, g, settings->quorum);
-        if (shared_settings_apply(&s->monitored, settings, g)) s->context.config_dirty = true;
+        if (shared_settings_apply(&s->monitored, settings, g)) s->file_lacks_record = true;
         if (old && old->epoch != g->epoch) {
             failovers_note(&s->events.failovers, old, g, io_wall_us(s->io) / 1000);
             event_emit(&s->events, LOG_LEVEL_NOTICE, "+new-epoch", g->name, "%llu",
@@ -430,7 +430,11 @@ bool service_turn(struct service *s) {
         io_timer_set(s->io, &s->tick, soon_us);
     arm_decision_timer(s);
     io_turn(s->io, -1);
-    if (s->context.config_dirty) commands_rewrite_config(&s->context);
+    /* A rewrite blocks. A failover has just had the state written, and that write shows if the disk hangs. */
+    if (s->context.config_dirty || (s->file_lacks_record && !s->store.busy)) {
+        s->file_lacks_record = false;
+        commands_rewrite_config(&s->context);
+    }
     if (s->context.shutdown_requested) controller_prepare_stop(s->controller, io_now_us(s->io));
     if (s->context.shutdown_requested && !controller_is_recording_stops(s->controller)) service_stop(s);
     clients_flush(&s->clients);

@@ -41,8 +41,9 @@ struct service {
     struct io_timer tick, decision;
     char run_id[41];
     int64_t started_us, ticked_us;
-    bool address_known; /* own_address_find succeeded on the last attempt */
-    bool stopping;      /* never reset; timers and store completions no longer reach the controller */
+    bool address_known;     /* own_address_find succeeded on the last attempt */
+    bool stopping;          /* never reset; timers and store completions no longer reach the controller */
+    bool file_lacks_record; /* the configuration file is to be rewritten after a change of the record */
 };
 
 /* Starts the sentinel. The caller has loaded the configuration into `s->conf` and `s->options` and has set
