@@ -150,7 +150,9 @@ static void expire_from(struct backend *b, struct request *oldest, int64_t now_u
     bool first = oldest == b->first; /* a server that postpones replies has not failed */
     for (struct request *r = oldest, *next; r; r = next) {
         bool given_up = is_given_up(u, r, now_us);
-        if (!given_up && now_us - r->sent_us <= timeout_us) break;
+        /* A request that was awaited at a living primary is not overdue merely because that is replaced. */
+        int64_t since_us = t->conf->set_timeout_ms ? r->sent_us : MAX(r->sent_us, u->demoted_us);
+        if (!given_up && now_us - since_us <= timeout_us) break;
         next = r->behind;
         /* Already failed, or its reply is arriving. */
         if (r->flags & (REQUEST_ANSWERED | REQUEST_PASSING)) continue;
