@@ -102,7 +102,7 @@ static void look_at_safe(struct journal *j) {
     } else if (j->policy == JOURNAL_SYNC_EVERYSEC && j->unsynced_since_us &&
                io_now_us(j->io) - j->unsynced_since_us >= UNSYNCED_MAX_US) {
         j->delayed_syncs += j->safe < safe;
-        return;
+        safe = j->synced;
     }
     if (safe <= j->safe) return;
     j->safe = safe;
@@ -156,9 +156,13 @@ static void on_synced(struct io_file_op *op) {
     if (j->sync_size > j->durable_size) j->durable_size = j->sync_size;
     j->unsynced_since_us = j->unsynced_next_us;
     j->unsynced_next_us = 0;
+    bool is_due = j->policy == JOURNAL_SYNC_EVERYSEC && j->unsynced_since_us &&
+                  io_now_us(j->io) - j->unsynced_since_us >= SECOND_US;
+    /* The two seconds count from a write's reply, and those of all unsynced writes have been held. */
+    if (j->unsynced_since_us && j->safe <= j->synced) j->unsynced_since_us = io_now_us(j->io);
     look_at_safe(j);
     end_rotation(j);
-    if (syncs_each_group(j)) sync_rest(j); /* of what was written meanwhile */
+    if (syncs_each_group(j) || is_due) sync_rest(j); /* of what was written meanwhile */
 }
 
 static void start_sync(struct journal *j) {
