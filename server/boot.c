@@ -162,6 +162,11 @@ static void dismiss_clients(void *owner) {
     dismissal_run(&((struct server *)owner)->dismissal);
 }
 
+static void dismiss_waiting_clients(void *owner) {
+    struct server *s = owner;
+    dismissal_of_waiting(&s->dismissal, exec_commit_gate(s->exec));
+}
+
 static void mode_changed(void *owner) {
     struct server *s = owner;
     dismissal_after_mode_change(s->net, s->cluster);
@@ -196,6 +201,7 @@ static bool start_guard(struct server *s) {
                                 .run_id = s->system.run_id,
                                 .acks_changed = acks_changed,
                                 .dismiss = dismiss_clients,
+                                .dismiss_waiting = dismiss_waiting_clients,
                                 .next_session_id = next_session_id,
                                 .give_away = net_give_away,
                                 .withhold = withhold_replies,

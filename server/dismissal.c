@@ -19,6 +19,7 @@
 #include "server/cluster/cluster.h"
 #include "server/cluster/only_shard.h"
 #include "server/coordination/transfer/operation_locks.h"
+#include "server/durability/commit_gate.h"
 #include "server/keyspace/request/proxy_session.h"
 #include "server/net/net.h"
 #include "server/pubsub/pubsub.h"
@@ -81,6 +82,16 @@ void dismissal_run(struct dismissal *d) {
     if (!cluster_serves_sentinel_mode(p->cluster)) return;
     net_each_session(p->net, visit, p);
     if (repl_is_replica(p->repl)) io_timer_set(p->io, &d->repeat, io_now_us(p->io) + REPEAT_US);
+}
+
+static void visit_waiting(void *gate, struct session *s) {
+    bool waits = s->wait || s->durability_wait || listens(s) || !commit_gate_open(gate, s);
+    if (!waits || (s->last_command && (is_peer(s) || stops_processes(s))) || proxy_session_is(s)) return;
+    session_close(s, false);
+}
+
+void dismissal_of_waiting(struct dismissal *d, struct commit_gate *gate) {
+    net_each_session(d->parts.net, visit_waiting, gate);
 }
 
 static void visit_after_mode_change(void *cluster, struct session *s) {

@@ -6,6 +6,7 @@
 #include "common/io/io.h"
 
 struct cluster;
+struct commit_gate;
 struct net;
 struct operation_locks;
 struct pubsub;
@@ -29,6 +30,9 @@ struct dismissal {
 void dismissal_init(struct dismissal *d, const struct dismissal_parts *parts);
 void dismissal_deinit(struct dismissal *d); /* also accepts a zeroed one */
 void dismissal_run(struct dismissal *d);
+/* For a primary that can neither serve nor take another role: disconnects the applications that wait for it,
+ * with any number of shards. */
+void dismissal_of_waiting(struct dismissal *d, struct commit_gate *gate);
 /* Disconnects the clients to which INFO now shows another mode (server/cluster/only_shard.h). */
 void dismissal_after_mode_change(struct net *net, struct cluster *cluster);
 

@@ -1,5 +1,7 @@
 /* These findings concern any member. refusals.c adds that a primary has stopped taking writes. */
 #include "common/health/disk.h"
+#include "common/failover/disk_wait.h"
+#include "common/health/takeover.h"
 #include "common/memory/fits.h"
 #include "common/metrics/info_text.h"
 
@@ -39,6 +41,17 @@ static void find_full(struct slice info, const char *title, const char *group, s
                  title, evicts ? "keys are evicted" : "its memory fills up");
     findings_fix(out, "Raise maxdisk, delete keys, or add a shard.");
     findings_fix_with_file(out, "Delete keys, or raise 'maxdisk'" FIX_THEN_APPLY);
+}
+
+bool disk_find_hang(int64_t wait_ms, struct slice info, enum finding_kind kind, const char *title,
+                    const char *group, struct findings *out) {
+    if (wait_ms < DISK_HANGS_MS) return false;
+    struct slice folder = info_text_field(info, "data_folder");
+    if (folder.len == 0) folder = SLICE("its folder");
+    findings_add(out, kind, group, "%s has a disk that hangs: a write to %.*s has not ended for %lld s.",
+                 title, (int)folder.len, folder.ptr, (long long)wait_ms / 1000);
+    findings_fix(out, "%s", takeover_fix(TAKEOVER_DISK));
+    return true;
 }
 
 void disk_find_problems(struct slice info, const char *title, const char *group, struct findings *out) {

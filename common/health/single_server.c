@@ -25,6 +25,8 @@ void single_server_check(struct slice info, struct findings *out) {
         findings_fix(out, "If this lasts, look up the error that clients get in troubleshooting.md.");
     }
     refusals_find(info, "The server", NULL, out);
+    disk_find_hang(info_text_int(info, "data_disk_wait_milliseconds"), info, FINDING_PROBLEM, "The server",
+                   NULL, out);
     disk_find_problems(info, "The server", NULL, out);
     struct file_systems file_systems = {0};
     file_systems_add(&file_systems, info, "this server");

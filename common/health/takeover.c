@@ -12,6 +12,9 @@ static const struct {
     const char *percent_field;
 } obstacles[] = {
     [TAKEOVER_READY] = {"none", "is ready to take over", "", NULL},
+    [TAKEOVER_DISK] = {"disk", "has a disk that hangs",
+                       "Repair the disk, or replace its machine. The server goes on when the disk does.",
+                       NULL},
     [TAKEOVER_LOADING] = {"loading", "is loading its data",
                           "Wait; 'INFO persistence' on it shows the progress.", "loading_loaded_perc"},
     [TAKEOVER_INDEXES] = {"indexes", "is still building its search indexes",

@@ -10,6 +10,7 @@
 /* A server reports the first one that applies. */
 enum takeover_obstacle {
     TAKEOVER_READY,
+    TAKEOVER_DISK, /* the disk of its folder hangs */
     TAKEOVER_LOADING,
     TAKEOVER_INDEXES,
     TAKEOVER_SYNC,
@@ -39,7 +40,7 @@ static inline bool takeover_is_under_way(enum takeover_obstacle o) {
 }
 /* Whether it takes an operator to end it. */
 static inline bool takeover_needs_operator(enum takeover_obstacle o) {
-    return o == TAKEOVER_FILES || o == TAKEOVER_MEMORY;
+    return o == TAKEOVER_DISK || o == TAKEOVER_FILES || o == TAKEOVER_MEMORY;
 }
 
 /* Whether only INFO tells a sentinel of it. Heartbeats bring newer word of a load, a sync and the link. */

@@ -127,6 +127,11 @@ static void write_instance(const struct fields *fields, struct buf *page) {
         add_label(&labels, "id", value_of(fields, "guard_deployment"));
         write_labels_only(page, "torc_deployment_info", "The id of this server's deployment.", &labels);
     }
+    if (find(fields, "data_folder")) {
+        buf_clear(&labels);
+        add_label(&labels, "folder", value_of(fields, "data_folder"));
+        write_labels_only(page, "torc_data_folder_info", "The folder of this server's files.", &labels);
+    }
     struct field *disk = find(fields, "disk_status");
     if (disk) {
         disk->taken = true;

@@ -6,6 +6,8 @@
  * stopped. Servers get SHUTDOWN HALT, whose reply proves that they have saved, or says why they cannot. The
  * runner then stops what is left on this machine, such as a server that does not answer. */
 #include "common/health/operations.h"
+#include "common/health/takeover.h"
+#include "common/metrics/info_text.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/down_handover.h"
 #include "ctl/commands/down_warning.h"
@@ -189,9 +191,26 @@ static bool halt_servers(struct down *d) {
     return false;
 }
 
+/* A process cannot end while one of its writes hangs, not even by SIGKILL. The proxy stays, and serves on. */
+static bool disks_work(struct down *d) {
+    running_ask_roles(&d->running);
+    RUNNING_FOR(p, &d->running) {
+        struct slice info = buf_slice(&p->reply), folder = info_text_field(info, "data_folder");
+        if (p->state == RUNNING_ANSWERS && takeover_read(info).obstacle == TAKEOVER_DISK)
+            return ctl_error(
+                d->c,
+                "nothing was stopped, because the disk of %.*s hangs, so the server %s can neither save "
+                "nor end. Repair the disk and repeat this command, or turn that machine off. "
+                "'torc-ctl status' shows whether it still has a primary",
+                (int)folder.len, folder.ptr, p->at.text);
+    }
+    return true;
+}
+
 static bool stop(struct down *d) {
     machine_note_included_limits(&d->machine);
     if (!make_caches_save(d) || (!d->is_all && !down_hand_over(&d->running, d->is_forced))) return false;
+    if (!d->is_forced && !disks_work(d)) return false;
     if (!d->is_all && !d->is_forced) down_warn(&d->running);
     bool ok = machine_stop_kind(&d->machine, PROCESS_PROXY) && halt(d, PROCESS_PROXY, false) &&
               halt_servers(d) && (!d->is_all || halt(d, PROCESS_SENTINEL, false)) &&

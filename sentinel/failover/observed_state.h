@@ -2,6 +2,7 @@
 #ifndef TORC_SENTINEL_OBSERVED_STATE_H
 #define TORC_SENTINEL_OBSERVED_STATE_H
 
+#include "common/failover/disk_wait.h"
 #include "common/failover/member_state.h"
 #include "common/failover/stops.h"
 #include "common/record/record.h"
@@ -23,6 +24,8 @@ struct observed_state {
     uint64_t epoch;              /* the epoch in which it is primary or replica */
     uint64_t version;            /* the record version that its acknowledged writes satisfy */
     uint64_t offset;
+    /* For how long it has been waiting for its disk, and its longest wait of the last few seconds. */
+    int64_t disk_wait_ms, recent_disk_wait_ms;
     enum move_support moves;
     bool moves_pins;
     bool takes_deltas;                      /* common/record/delta.h */

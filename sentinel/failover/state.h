@@ -28,7 +28,8 @@ struct failover_member {
     enum member_state state;     /* this and the following fields are the latest observed state */
     char run[RECORD_ID_LEN + 1];
     bool guarded;
-    bool wiped; /* it has no record, so it has lost its disk */
+    bool wiped;       /* it has no record, so it has lost its disk */
+    bool awaits_disk; /* one of its writes has lasted for DISK_SUSPECT_MS */
     uint64_t epoch, offset;
     unsigned priority;
     /* Of a standby member: where its writes end, by its latest report of data. It outlasts silence. */

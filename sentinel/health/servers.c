@@ -1,6 +1,7 @@
 /* Checks that a group's primary serves clients, and that enough replicas could take over. A server about
  * which nothing is known counts as failed. */
 #include "common/base/num.h"
+#include "common/health/disk.h"
 #include "common/health/refusals.h"
 #include "common/resp/resp_reply.h"
 #include "common/sites/zones.h"
@@ -44,11 +45,16 @@ static bool is_wiped_primary(const struct server *s, const struct record *r) {
            strcmp(g->run, s->beat.run) != 0;
 }
 
+static int64_t disk_wait_ms(const struct server *s) {
+    return s && s->beat_us ? s->beat.disk_wait_ms : 0;
+}
+
 const char *health_member_condition(const struct server *s, const struct record *r) {
     if (server_rejects_login(s)) return "rejects the sentinel's login";
     if (!server_is_up(s) || s->id[0] == '\0') return NULL;
     if (server_is_foreign(s, r->deployment)) return "belongs to another deployment";
     if (!server_is_member(s) || is_wiped_primary(s, r)) return "is running, but has lost its data";
+    if (disk_wait_ms(s) >= DISK_HANGS_MS) return "has a disk that hangs";
     return s->disk_fails ? "cannot save its data" : NULL;
 }
 
@@ -84,6 +90,11 @@ static bool report_rights(const struct subject *x, enum finding_kind kind, struc
         return true;
     }
     return false;
+}
+
+static bool report_hung_disk(const struct subject *x, enum finding_kind kind, struct findings *out) {
+    return x->s &&
+           disk_find_hang(disk_wait_ms(x->s), buf_slice(&x->s->info.text), kind, x->title, x->group, out);
 }
 
 static bool report_disk(const struct subject *x, enum finding_kind kind, struct findings *out) {
@@ -301,6 +312,7 @@ void check_primary(const struct health *h, const struct record_group *g, struct 
     struct subject x = subject_of(monitored_find(h->monitored, m->id), g->name, m->host, m->port, true);
     if (report_login(&x, FINDING_NO_FAILOVER, out) || report_rights(&x, FINDING_NO_FAILOVER, out)) return;
     if (!main_site_is_empty(h, g) && health_report_hold(h, g, out)) return;
+    if (report_hung_disk(&x, FINDING_NOT_SERVING, out)) return;
     if (answers(h, x.s)) {
         report_service(h, g, &x, out);
         report_takeover(&x, NULL, out);
@@ -397,6 +409,7 @@ static bool check_replica(const struct health *h, const struct record_group *g, 
                      g->name, x.at);
         return false;
     }
+    if (report_hung_disk(&x, FINDING_PROBLEM, out)) return false;
     if (!answers(h, x.s)) {
         findings_add(out, FINDING_PROBLEM, g->name, "%s %s.", x.title, absence(h, x.s));
         if (is_running(h, x.s))

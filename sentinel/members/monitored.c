@@ -180,6 +180,8 @@ static struct observed_state observe(const struct server *s) {
         observed.state = member_state_parse(s->beat.state);
         observed.is_replica = s->beat.role == ROLE_REPLICA;
         observed.busy = s->beat.turn_ms > LONG_TURN_MS;
+        observed.disk_wait_ms = s->beat.disk_wait_ms;
+        observed.recent_disk_wait_ms = s->recent_disk_wait_ms;
         observed.link_down = observed.is_replica && s->beat.unlinked;
         observed.promised = s->beat.promised < RECORD_MEMBERS_MAX ? (unsigned)s->beat.promised : 1;
         observed.moves =
@@ -241,6 +243,13 @@ static void on_info_parsed(struct server *s) {
     mon->ops->on_info_parsed(mon->owner, s);
 }
 
+/* An idle replica does not know that its disk has stalled together with its primary's. */
+static void test_disks(struct group_settings *group) {
+    LIST_EACH(struct server, s, &group->servers, group_link) {
+        server_test_disk(s);
+    }
+}
+
 static void beats(struct server *s) {
     struct monitored *mon = s->watch->owner;
     static const char *const words[] = {"SEEN", "RENEWED", "REFUSED"};
@@ -248,6 +257,7 @@ static void beats(struct server *s) {
     struct controller_answer answer = {.kind = ANSWER_SEEN};
     if (server_is_member(s))
         answer = controller_member_observed(mon->controller, s->id, &observed, watch_now_us(&mon->watch));
+    if (s->primary_us && s->beat.disk_wait_ms >= DISK_SUSPECT_MS) test_disks(s->group);
     bool outdated = answer.kind == ANSWER_SEEN && answer.number, awaited = s->unconfirmed && !outdated;
     if (observed.is_replica && s->beat.seq % SEEN_EVERY != 1 && !awaited) return;
     s->unconfirmed = outdated;

@@ -9,11 +9,14 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/failover/disk_wait.h"
 #include "common/record/record.h"
 #include <errno.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #define MAGIC      0x5e12e12eu
+#define BEAT_WORDS 15
 #define RETRY_MS   100
 #define CONNECT_MS 1000 /* minimum time before a hanging connection is reopened */
 /* Reconnect after this long without a heartbeat: the server's host may have dropped the connection
@@ -176,6 +179,18 @@ static void send_guard_probe(struct server *s) {
     s->probing = true;
     s->probed_us = now_of(s);
     resp_client_send(&s->commands, on_probed, s, "GUARD", "PROBE", NULL);
+}
+
+void server_test_disk(struct server *s) {
+    if (server_is_up(s) && ms_since(s, s->probed_us) >= DISK_SUSPECT_MS) send_guard_probe(s);
+}
+
+/* An unanswered probe counts too, because older releases report no wait. */
+static void note_disk_wait(struct server *s) {
+    int64_t wait_ms = MAX(s->beat.disk_wait_ms, s->probing ? ms_since(s, s->probed_us) : 0);
+    if (wait_ms < s->recent_disk_wait_ms && ms_since(s, s->recent_disk_wait_us) < DISK_HANGS_MS) return;
+    s->recent_disk_wait_ms = wait_ms;
+    s->recent_disk_wait_us = now_of(s);
 }
 
 void server_probe(struct server *s) {
@@ -341,29 +356,32 @@ static uint64_t parse_uint(struct slice word) {
 }
 
 /* BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run-id> <promised> <linked> <moves>
- * <moves pins> <obeys zones>. Words that were not sent are empty. */
+ * <moves pins> <obeys zones> <disk-wait-ms>. Words that were not sent are empty. */
 static void handle_beat(struct server *s, const struct slice *words) {
     struct slice run = words[8].len ? words[8] : SLICE("");
     if (!slice_eq(run, slice_of(s->reported_run_id))) { /* a different process now has this address */
         server_reconnect(s);
         return;
     }
-    s->beat = (struct beat){.seq = parse_uint(words[1]),
-                            .role = role_of(words[2]),
-                            .epoch = parse_uint(words[3]),
-                            .version = parse_uint(words[4]),
-                            .offset = parse_uint(words[5]),
-                            .turn_ms = (int64_t)parse_uint(words[6]),
-                            .promised = words[9].len ? parse_uint(words[9]) : 0,
-                            .moves = words[11].len ? parse_uint(words[11]) : MOVE_UNSUPPORTED,
-                            .moves_pins = words[12].len && parse_uint(words[12]),
-                            .obeys_zones = words[13].len && parse_uint(words[13]),
-                            .unlinked = words[10].len && parse_uint(words[10]) == 0};
+    s->beat =
+        (struct beat){.seq = parse_uint(words[1]),
+                      .role = role_of(words[2]),
+                      .epoch = parse_uint(words[3]),
+                      .version = parse_uint(words[4]),
+                      .offset = parse_uint(words[5]),
+                      .turn_ms = (int64_t)parse_uint(words[6]),
+                      .disk_wait_ms = words[14].len ? (int64_t)MIN(parse_uint(words[14]), INT32_MAX) : 0,
+                      .promised = words[9].len ? parse_uint(words[9]) : 0,
+                      .moves = words[11].len ? parse_uint(words[11]) : MOVE_UNSUPPORTED,
+                      .moves_pins = words[12].len && parse_uint(words[12]),
+                      .obeys_zones = words[13].len && parse_uint(words[13]),
+                      .unlinked = words[10].len && parse_uint(words[10]) == 0};
     snprintf(s->beat.state, sizeof(s->beat.state), "%.*s", (int)(words[7].len < 15 ? words[7].len : 15),
              words[7].ptr);
     snprintf(s->beat.run, sizeof(s->beat.run), "%.*s",
              (int)(run.len < SENTINEL_ID_LEN ? run.len : SENTINEL_ID_LEN), run.ptr);
     s->beat_us = s->ok_us = s->reply_us = now_of(s);
+    note_disk_wait(s);
     s->watch->ops->beats(s);
 }
 
@@ -377,11 +395,11 @@ static void handle_bye(struct server *s, struct slice candidate) {
 static void on_beat(void *owner, struct slice message) {
     struct server *s = server_of(owner);
     struct resp_token token;
-    struct slice words[14] = {0};
+    struct slice words[BEAT_WORDS] = {0};
     const char *at = message.ptr, *end = message.ptr + message.len;
     int count = 0;
     if (!resp_token_next(&at, end, &token) || (token.type != '*' && token.type != '>')) return;
-    while (count < 14 && resp_token_next(&at, end, &token))
+    while (count < BEAT_WORDS && resp_token_next(&at, end, &token))
         words[count++] = token.text;
     if (count >= 8 && slice_is(words[0], "BEAT"))
         handle_beat(s, words);

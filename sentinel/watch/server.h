@@ -31,7 +31,7 @@ enum server_kind { SERVER_UNKNOWN, SERVER_TORC, SERVER_REDIS };
 /* The contents of one heartbeat (BEAT). */
 struct beat {
     uint64_t seq, epoch, version, offset;
-    int64_t turn_ms;
+    int64_t turn_ms, disk_wait_ms;
     uint64_t promised; /* replicas that its configuration promises for some writes; 0: none, or not sent */
     uint64_t moves;    /* enum move_support */
     bool moves_pins;   /* it can move the keys of a pin */
@@ -125,6 +125,8 @@ struct server {
     char ping_error[SERVER_ERROR_MAX], info_error[SERVER_ERROR_MAX], guard_error[SERVER_ERROR_MAX];
     int64_t probed_us; /* when GUARD PROBE was last sent */
     bool probing;      /* its reply is outstanding */
+    /* The longest wait for its disk, by heartbeats or for GUARD PROBE. It is kept for DISK_HANGS_MS. */
+    int64_t recent_disk_wait_ms, recent_disk_wait_us;
 
     int64_t login_tested_us;      /* when AUTH was last repeated on the command connection */
     uint64_t login_tested_digest; /* shared.users_digest at that time */
@@ -183,6 +185,8 @@ void server_answer_beat(struct server *s, const char *word, uint64_t number, uin
                         int64_t extension_us);
 /* Asks the server now for everything that the health checks read. */
 void server_probe(struct server *s);
+/* Has the server write to its disk, at most once a second. */
+void server_test_disk(struct server *s);
 static inline bool server_is_probing(const struct server *s) {
     return server_is_up(s) && s->commands.count > 0;
 }

@@ -307,6 +307,21 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'torc_data_folder_info{job="torc-server",instance="a",folder="/data"}', values: 1x30}
+      - {series: 'torc_data_disk_wait_milliseconds{job="torc-server",instance="a"}', values: 0+60000x30}
+      - {series: 'torc_data_folder_info{job="torc-server",instance="b",folder="/data"}', values: 1x30}
+      - {series: 'torc_data_disk_wait_milliseconds{job="torc-server",instance="b"}', values: 2000x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcDiskHangs
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, folder: /data, severity: critical}
+            exp_annotations:
+              summary: The disk of /data on a hangs.
+              runbook: docs/operations/alerts.md#torcdiskhangs
+
+  - interval: 1m
+    input_series:
       - {series: 'redis_connected_clients{job="torc-server",instance="a"}', values: 95x30}
       - {series: 'redis_config_maxclients{job="torc-server",instance="a"}', values: 100x30}
     alert_rule_test:

@@ -32,6 +32,7 @@ def causes(repl_timeout_s):
         "TorcTransactionStuck": (LASTING_S, {"torc_transaction_oldest_lock_ms": lambda age: 1000 * age, **PRIMARY}),
         "TorcSentinelsHaveNoMajority": (LASTING_S, {"torc_sentinel_majority": 0}),
         "TorcPersistenceFails": (LASTING_S, {"redis_rdb_last_bgsave_status": 0}),
+        "TorcDiskHangs": (LASTING_S, {'torc_data_folder_info{folder="/data"}': 1, "torc_data_disk_wait_milliseconds": lambda age: 1000 * age}),
         "TorcDiskFails": (LASTING_S, {'torc_disk_info{status="failing"}': 1}),
         "TorcKeysDamaged": (LASTING_S, {"torc_disk_damaged_keys": 1}),
         "TorcBackupOverdue": (LASTING_S, {"torc_backup_age_seconds": lambda age: 90 + age, "torc_backup_max_age_seconds": 90, **PRIMARY}),

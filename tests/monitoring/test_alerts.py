@@ -173,6 +173,18 @@ def a_replica_has_too_small_a_disk(sandbox, _):
     yield lambda: can_write(primary)
 
 
+@case(WITHOUT_SENTINELS, "TorcDiskHangs")
+def no_sync_ends(sandbox, _):
+    slow = sandbox.folder / "hangs"
+    server = sandbox.server("--appendonly", "yes", "--io-engine", "epoll", start=False)
+    server.env.update(LD_PRELOAD=sandbox.preload_library(ROOT / "tests/failover/slow_disk.c"), TORC_TEST_SLOW_DISK=str(slow),
+                      TORC_TEST_SLOW_DISK_MS="3600000")
+    yield [server]
+    sandbox.on_close(server.kill)
+    slow.touch()
+    yield lambda: can_write(server)
+
+
 @case(WITHOUT_SENTINELS, "TorcDiskFails", "TorcWritesRefused")
 def values_cannot_be_written(sandbox, _):
     server = sandbox.server(*SMALL_DISK, start=False)

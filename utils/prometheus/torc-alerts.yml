@@ -133,6 +133,14 @@ groups:
           summary: '{{ $labels.instance }} cannot write its data to disk.'
           runbook: docs/operations/alerts.md#torcpersistencefails
 
+      - alert: TorcDiskHangs
+        expr: torc_data_folder_info and ignoring (folder) torc_data_disk_wait_milliseconds >= 5000
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The disk of {{ $labels.folder }} on {{ $labels.instance }} hangs.'
+          runbook: docs/operations/alerts.md#torcdiskhangs
+
       - alert: TorcDiskFails
         expr: torc_disk_info{status="failing"}
         for: 1m

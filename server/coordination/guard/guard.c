@@ -64,11 +64,11 @@ bool guard_stores_promotion(const struct guard *g) {
     return store->wanted > store->written && store->next.primary_epoch > store->now.primary_epoch;
 }
 
-static void answer_waiters(struct guard *g, const char *error) {
+/* Answers those that wait for the writes up to number `last`. */
+static void answer_waiters(struct guard *g, uint64_t last, const char *error) {
     WAIT_EACH(w, &g->waiters) {
         const struct guard_waiter *waiter = w->owner;
-        if (waiter->write == GUARD_ELECTION ? guard_is_candidate(g) : waiter->write > g->store.written)
-            continue;
+        if (waiter->write == GUARD_ELECTION ? guard_is_candidate(g) : waiter->write > last) continue;
         struct resp_mark before = resp_mark(&w->session->reply);
         if (error && waiter->answer != guard_answer_status)
             resp_errorf(&w->session->reply, "ERR This cannot be kept on the disk: %s", error);
@@ -83,7 +83,7 @@ void guard_on_election_timeout(struct wait *w) {
     struct guard_waiter *waiter = w->owner;
     waiter->write = guard_stores_promotion(g) ? g->store.wanted : 0;
     wait_set_deadline(w, INT64_MAX, 0);
-    answer_waiters(g, NULL);
+    answer_waiters(g, g->store.written, NULL);
 }
 
 static void on_stored(void *owner, const char *error) {
@@ -95,8 +95,27 @@ static void on_stored(void *owner, const char *error) {
     /* The promise and the fence hold even while the record is deferred. */
     if (g->store.now.promise.counter) guard_update_voters(g);
     g->parts.repl->membership.epoch = guard_min_epoch(g);
-    answer_waiters(g, error);
+    answer_waiters(g, g->store.written, error);
     plan_commands_check(g);
+}
+
+/* --- a disk that hangs --- */
+
+void guard_watch_disk(struct guard *g) {
+    bool has_hung = folder_watch_hangs(&g->disk);
+    folder_watch_tick(&g->disk, &g->parts.aof->journal, &g->store, io_now_us(g->parts.io));
+    BOARD_PUT(g->heartbeat.board.disk_wait_ms, g->disk.wait_ms);
+    bool hangs = folder_watch_hangs(&g->disk);
+    /* Without the log's own thread, this line could block the server on that very disk. */
+    if (hangs != has_hung && g->heartbeat.started)
+        log_warning(g->parts.log, hangs ? "The disk of %s hangs" : "The disk of %s works again",
+                    *g->parts.dir);
+    if (!hangs) return;
+    /* A sentinel's PING and INFO wait behind its request. For the protocol, this error is a lost reply. */
+    if (g->store.busy && g->disk.state_file.waited_us >= DISK_HANGS_MS * 1000)
+        answer_waiters(g, UINT64_MAX, "the disk hangs");
+    /* A replaced primary cannot store its new role, so it would hold these clients for good. */
+    if (g->state == GUARD_PRIMARY_EXPIRED) g->parts.dismiss_waiting(g->parts.owner);
 }
 
 /* --- turns --- */
@@ -322,8 +341,18 @@ static void write_info(struct buf *out, void *module) {
         buf_append_str(out, "guard_replication_login:rejected\r\n");
 }
 
+static void write_disk_info(struct buf *out, void *module) {
+    const struct guard *g = module;
+    const char *folder = *g->parts.dir;
+    buf_printf(out, "data_folder:%.*s\r\ndata_disk_wait_milliseconds:%lld\r\n", (int)strcspn(folder, "\r\n"),
+               folder, (long long)g->disk.wait_ms);
+}
+
 void guard_register_info(void *g, struct info_registry *registry) {
+    static const struct info_section disk = {"persistence", "Persistence", INFO_DEFAULT,
+                                             INFO_RANK_PERSISTENCE + 56, write_disk_info};
     static const struct info_section section = {"replication", "Replication", INFO_DEFAULT,
                                                 INFO_RANK_REPLICATION + 1, write_info};
     info_register(registry, &section, g);
+    info_register(registry, &disk, g);
 }

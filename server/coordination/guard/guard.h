@@ -38,6 +38,7 @@ struct guard_parts {
     void (*acks_changed)(void *owner);
     /* Disconnects the clients of a demoted primary, so that they look for the new one. */
     void (*dismiss)(void *owner);
+    void (*dismiss_waiting)(void *owner);     /* the same for those that wait for a reply or a message */
     uint64_t (*next_session_id)(void *owner); /* all present sessions have lower ids */
     /* Detaches a sentinel's connection from its session. `taken` receives the socket, or -1. */
     void (*give_away)(struct session *s, void (*taken)(void *arg, struct io_socket socket), void *arg);
@@ -130,6 +131,7 @@ struct guard {
     bool unavailable;         /* it serves no clients, and not just for the moment of a failover */
     bool has_store_failed;    /* at the last write, so the log has the warning */
     struct io_timer dismissal;
+    struct folder_watch disk;
     struct heartbeat heartbeat;
     struct announcer announcer;
     struct guard_backup backup;
@@ -164,6 +166,8 @@ void guard_ready(struct guard *g);
 void guard_poll(struct guard *g);
 void guard_check_lease(struct guard *g, bool ran); /* `ran`: this turn has run commands */
 void guard_publish(struct guard *g);
+/* Call at each tick, also on an unmanaged server. */
+void guard_watch_disk(struct guard *g);
 /* Asks the sentinels to promote another member (the one at host:port, if `host` is not NULL), or withdraws
  * that request. Both return NULL or an error reply. */
 const char *guard_request_handover(void *guard, const char *host, int port);

@@ -6,11 +6,12 @@
  *      replies may be sent until ◄────────── board ──────── the lease ◄─┘
  *
  * A heartbeat is `BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run> <promised>
- * <linked> <move support> <pins> <zones>`; earlier releases neither send nor read the last words. The replies
- * are `RENEWED <seq> <configuration> [<extension in us>]`, `SEEN <seq>` and `REFUSED <epoch>`. A primary gets
- * a reply to every heartbeat, a replica only to some. The send times of the last 32 heartbeats are kept,
- * because a renewal counts from when its heartbeat was sent. `SEEN <seq> 1` says that the server's record is
- * out of date. `PROMISED <generation>` tells each sentinel, once, of a rebuild of the register.
+ * <linked> <move support> <pins> <zones> <disk-wait-ms>`; earlier releases neither send nor read the last
+ * words. The replies are `RENEWED <seq> <configuration> [<extension in us>]`, `SEEN <seq>` and `REFUSED
+ * <epoch>`. A primary gets a reply to every heartbeat, a replica only to some. The send times of the last 32
+ * heartbeats are kept, because a renewal counts from when its heartbeat was sent. `SEEN <seq> 1` says that
+ * the server's record is out of date. `PROMISED <generation>` tells each sentinel, once, of a rebuild of the
+ * register.
  *
  * A renewal counts only if the record lists the sentinel, and both know the same sentinel configuration. A
  * simulated server has no threads, so there this code runs in the server's own loop. */
@@ -21,13 +22,15 @@
 #include "common/failover/member_state.h"
 #include "common/failover/server_rules.h"
 #include "common/resp/resp_parser.h"
+#include "common/service/log_writer.h"
 #include "server/coordination/guard/lease.h"
 #include "server/persist/files/aof_format.h"
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #define BEAT_US      100000
-#define BEAT_WORDS   14
+#define BEAT_WORDS   15
 #define BEATS_KEPT   32
 #define THROTTLED_US 1000000  /* interval of heartbeats to a sentinel that does not reply */
 #define SILENCE_US   30000000 /* a sentinel that is silent this long is dropped: its host may be gone */
@@ -162,7 +165,7 @@ static void beat(struct sentinel *s, int64_t now_us) {
     if (!primary) s->unanswered_us = 0;
     if (io_stream_closing(&s->stream) || io_stream_sending(&s->stream) || is_throttled(s, now_us)) return;
     if (primary && s->unanswered_us == 0) s->unanswered_us = now_us;
-    char seq[24], epoch[24], version[24], offset[24], turn_ms[24], promised[24];
+    char seq[24], epoch[24], version[24], offset[24], turn_ms[24], promised[24], disk_wait_ms[24];
     int64_t since_us = BOARD_GET(b->turn_since_us);
     enum member_state state = (enum member_state)BOARD_GET(b->state);
     s->sent_us[++s->seq % BEATS_KEPT] = now_us;
@@ -173,6 +176,8 @@ static void beat(struct sentinel *s, int64_t now_us) {
     snprintf(turn_ms, sizeof(turn_ms), "%lld",
              since_us && now_us > since_us ? (long long)(now_us - since_us) / 1000 : 0);
     snprintf(promised, sizeof(promised), "%u", BOARD_GET(b->promised));
+    snprintf(disk_wait_ms, sizeof(disk_wait_ms), "%lld",
+             (long long)MAX(BOARD_GET(b->disk_wait_ms), s->heartbeat->blocked_ms));
     const char moves[] = {(char)('0' + s->heartbeat->move_support), 0};
     const char *const words[BEAT_WORDS] = {"BEAT",
                                            seq,
@@ -187,7 +192,8 @@ static void beat(struct sentinel *s, int64_t now_us) {
                                            BOARD_GET(b->linked) ? "1" : "0",
                                            moves,
                                            "1", /* it can move the keys of a pin */
-                                           "1" /* it can demand another zone */};
+                                           "1", /* it can demand another zone */
+                                           disk_wait_ms};
     send_command(s, words, BEAT_WORDS);
     tell_promise(
         s); /* after the heartbeat, because a sentinel takes the first message for the reply to WATCH */
@@ -216,6 +222,7 @@ static void drop_silent(struct heartbeat *w) {
 
 static void on_beat(struct io_timer *timer) {
     struct heartbeat *w = LIST_OWNER(timer, struct heartbeat, beat);
+    if (w->threaded) w->blocked_ms = thread_watch_sample(&w->data_thread, io_elapsed_us(w->io));
     drop_silent(w);
     beat_all(w);
     /* The data thread may be asleep, and has to ask the replicas in time. */
@@ -424,6 +431,7 @@ static void start(struct heartbeat *w) {
         begin(w);
         return;
     }
+    log_writer_start(w->log);
     int error = io_thread_start(&w->thread, run, w);
     if (error) panic("Sentinels cannot watch this server: no thread: %s", strerror(error));
 }

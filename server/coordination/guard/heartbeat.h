@@ -8,6 +8,7 @@
 #include "common/io/io_stream.h"
 #include "common/io/io_thread.h"
 #include "common/record/record.h"
+#include "server/coordination/guard/folder_watch.h"
 
 /* The sentinels whose renewals count for the lease, from the record. */
 struct heartbeat_voters {
@@ -27,6 +28,7 @@ struct heartbeat_board {
     bool linked;           /* its link to a primary is up */
     unsigned promised;     /* guard_promised_replicas */
     int64_t turn_since_us; /* when the current turn began; 0: the loop is idle */
+    int64_t disk_wait_ms;  /* of struct folder_watch */
     bool waits;            /* replies are withheld until the lease is renewed */
     /* Written by the heartbeat thread. */
     int64_t lease_until_us;
@@ -84,6 +86,8 @@ struct heartbeat {
     struct mem_account account;
     struct io_timer beat;
     struct link sentinels;
+    struct thread_watch data_thread;
+    int64_t blocked_ms; /* for how long the data thread has been waiting for a device */
     struct heartbeat_voters voters;
 };
 

@@ -20,9 +20,14 @@ static void publish(void *self, struct loop *loop) {
     if (unlikely(guard_state_is_managed(g->state))) guard_publish(g);
 }
 
+static void watch_disk(void *self, struct loop *loop) {
+    guard_watch_disk(self);
+}
+
 /* The heartbeat thread wakes the loop when a lease runs low. */
 static bool needs_ticks(void *self) {
     const struct guard *g = self;
+    if (folder_watch_needs_ticks(&g->disk)) return true;
     if (g->state == GUARD_PRIMARY) return heartbeat_lease_is_low(&g->heartbeat, io_elapsed_us(g->parts.io));
     return guard_state_is_managed(g->state) && g->state != GUARD_FOLLOWING;
 }
@@ -32,7 +37,10 @@ const struct module guard_module = {
     .bind = bind_commands,
     .info = guard_register_info,
     .needs_ticks = needs_ticks,
-    .step = {[STAGE_ROLE] = settle_role, [STAGE_BEFORE_REPLIES] = check_lease, [STAGE_END] = publish},
+    .step = {[STAGE_ROLE] = settle_role,
+             [STAGE_BEFORE_REPLIES] = check_lease,
+             [STAGE_END] = publish,
+             [STAGE_TICK] = watch_disk},
     .stop_begins = guard_begin_stop,
     .stop = guard_stop,
     .stop_phase = STOP_CONNECTIONS,

@@ -48,6 +48,7 @@ static enum takeover_obstacle find_takeover_obstacle(const struct metrics_port *
     const struct keyspace *ks = sys->keyspace;
     enum uplink_state link = uplink_shown_state(&sys->repl->uplink);
     bool has_role = why_role_is_unproved(port->guard) == NULL;
+    if (folder_watch_hangs(&port->guard->disk)) return TAKEOVER_DISK;
     if (!*port->loaded || sys->persist->loading) return TAKEOVER_LOADING;
     if (*port->builds_indexes) return TAKEOVER_INDEXES;
     if (link == UPLINK_PSYNC || link == UPLINK_LOADING || (link == UPLINK_UP && !has_role))
@@ -69,6 +70,7 @@ static const char *why_takeover_is_awaited(struct metrics_port *port) {
     port->was_ready_in_group =
         port->guard->state == GUARD_PRIMARY || o == TAKEOVER_READY || o == TAKEOVER_MEMORY;
     if (port->was_ready_in_group) return NULL;
+    if (o == TAKEOVER_DISK) return "Its disk hangs.";
     if (o == TAKEOVER_LOADING) return "It is compressing its loaded data.";
     return o == TAKEOVER_INDEXES ? "It is building its search indexes."
                                  : "It has not saved its latest full sync.";
