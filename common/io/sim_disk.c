@@ -45,6 +45,7 @@ struct file {
 struct handle {
     struct file *file; /* NULL: free */
     int flags;
+    int sync_error; /* of a failed sync through another descriptor; Linux tells it to each one once */
 };
 
 struct sim_disk {
@@ -328,7 +329,7 @@ static int sim_open(struct io *io, const char *path, int flags, mode_t mode) {
         d->handles = mem_realloc(d->handles, ((size_t)d->handle_count + 1) * sizeof *d->handles);
         d->handle_count++;
     }
-    d->handles[fd] = (struct handle){f, flags};
+    d->handles[fd] = (struct handle){.file = f, .flags = flags};
     f->open_count++;
     return fd;
 }
@@ -423,12 +424,17 @@ static ssize_t sim_write_durable(struct io *io, int fd, const struct iovec *part
 }
 
 static int sim_sync(struct io *io, int fd, bool data_only) {
+    struct sim_disk *d = disk_of(io);
     struct handle *h = handle_at(io, fd);
     if (!h) return -EBADF;
     int error = fault(io, SIM_DISK_SYNC);
     for (size_t i = 0; i < h->file->change_count && !error; i++)
         apply(&h->file->durable, &h->file->changes[i]);
     forget_changes(h->file);
+    for (int i = 0; error && i < d->handle_count; i++)
+        if (d->handles[i].file == h->file) d->handles[i].sync_error = error;
+    error = h->sync_error;
+    h->sync_error = 0;
     return error;
 }
 
