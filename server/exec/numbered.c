@@ -2,7 +2,10 @@
  * does a write that changed nothing, if its reply is small. Any other is only noted among the unsent reads.
  *
  * Sessions are read with a renewal of their time to live. That can run again, and changes no value. So it
- * gives no long reply a receipt, which would write the session to the stream and the file at each read. */
+ * gives no long reply a receipt, which would write the session to the stream and the file at each read.
+ *
+ * Other long replies are mostly reads beside a small write, and share an allowance. Beyond it, a receipt only
+ * says that the request has run. A request that takes data needs no allowance: its reply is the only copy. */
 #include "server/exec/numbered.h"
 #include "common/base/mem.h"
 #include "common/commands/keys.h"
@@ -90,9 +93,25 @@ static inline struct slice read_output(struct exec *x, struct session *s, uint64
     return (struct slice){s->reply.last->bytes + (start - last_chunk), len};
 }
 
-static inline void keep(struct exec *x, struct session *s, struct receipt_sender *sender, uint64_t number,
-                        uint64_t start, size_t len) {
-    if (unlikely(len > RECEIPT_BYTES_MAX || s->reply.discards)) {
+/* Pops, deletions, and XREADGROUP, which blocks like a pop. */
+static bool takes_data(const struct command_spec *spec) {
+    bool takes = spec->flags & COMMAND_BLOCKING && spec->flags & COMMAND_WRITE;
+    for (unsigned i = 0; i < spec->key_spec_count; i++)
+        takes |= (spec->key_specs[i].flags & KEY_DELETE) != 0;
+    return takes;
+}
+
+/* `call` has caused the receipt, which may be that of an earlier read. */
+static __attribute__((noinline)) bool may_keep_long(struct exec *x, const struct call *call, size_t len) {
+    if (len > RECEIPT_BYTES_MAX) return false;
+    return call->session->numbering->takes || (call->spec && takes_data(call->spec)) ||
+           receipt_table_allow(x->receipts, len);
+}
+
+static inline void keep(struct exec *x, const struct call *call, struct receipt_sender *sender,
+                        uint64_t number, uint64_t start, size_t len) {
+    struct session *s = call->session;
+    if (unlikely(s->reply.discards || (len > UNSENT_READ_SHORT_BYTES && !may_keep_long(x, call, len)))) {
         receipt_table_add(x->receipts, sender, number, RECEIPT_NO_REPLY, SLICE(""));
         return;
     }
@@ -104,6 +123,7 @@ static inline void keep(struct exec *x, struct session *s, struct receipt_sender
 
 void numbered_note_keys(struct numbering *n, const struct call *call) {
     int single = command_key_single(call->spec);
+    n->takes = n->takes || (n->runs_commands && takes_data(call->spec));
     if (likely(single > 0 && single < call->argc)) {
         buf_append(&n->hashes, &(uint64_t){call_hash(call, single)}, sizeof(uint64_t));
         return;
@@ -131,14 +151,14 @@ static inline const uint64_t *hashes_of(const struct call *call, size_t *count) 
 
 struct reader {
     struct exec *exec;
-    struct session *session;
+    const struct call *call;
 };
 
 static void keep_read(void *reader, const struct unsent_read *read) {
     const struct reader *r = reader;
-    struct receipt_sender *sender = r->session->numbering->sender;
+    struct receipt_sender *sender = r->call->session->numbering->sender;
     if (receipt_find(sender, read->number) == NULL)
-        keep(r->exec, r->session, sender, read->number, read->start, read->len);
+        keep(r->exec, r->call, sender, read->number, read->start, read->len);
 }
 
 /* --- around a request --- */
@@ -209,14 +229,14 @@ static inline void after_reply(struct exec *x, const struct call *call) {
         const struct unsent_read *oldest = unsent_reads_trim(&n->reads, sent_position(s));
         n->sender->passed = (oldest ? oldest->number : n->number) - 1;
         for (size_t i = 0; oldest && i < count; i++)
-            unsent_reads_take(&n->reads, hashes[i], has_only_renewed, keep_read, &(struct reader){x, s});
+            unsent_reads_take(&n->reads, hashes[i], has_only_renewed, keep_read, &(struct reader){x, call});
     }
     if (unlikely(n->repeat.at == n->number)) {
         if (!x->keyspace->follows && !x->keyspace->frozen && !x->yield.suspended)
-            keep(x, s, receipt_sender_get(x->receipts, n->repeat.name.sender), n->repeat.name.number,
+            keep(x, call, receipt_sender_get(x->receipts, n->repeat.name.sender), n->repeat.name.number,
                  n->reply_start, len);
     } else if (has_changed && !(has_only_renewed && len > UNSENT_READ_SHORT_BYTES)) {
-        keep(x, s, n->sender, n->number, n->reply_start, len);
+        keep(x, call, n->sender, n->number, n->reply_start, len);
     } else if (n->may_write && count && len <= RECEIPT_SMALL_BYTES && !s->reply.discards) {
         struct slice reply = read_output(x, s, n->reply_start, len);
         if (is_final(reply)) receipt_table_note(x->receipts, n->sender, n->number, reply);
@@ -237,7 +257,7 @@ inline void numbered_after(struct exec *x, const struct call *call) {
         after_reply(x, call);
     if (unlikely(n->hashes.len != 0)) buf_recycle(&n->hashes);
     if (!n->may_write) return;
-    n->may_write = n->runs_commands = false;
+    n->may_write = n->runs_commands = n->takes = false;
     if (unlikely(n->has_own_run)) numbered_end_run(x);
 }
 

@@ -36,6 +36,7 @@ struct numbering {
     uint64_t reply_start, changes_before, others_before, renewals_before;
     bool may_write, has_own_run;
     bool runs_commands; /* it is an EXEC or a script */
+    bool takes;         /* one of those commands hands out data that it removes */
     struct buf hashes;  /* of its keys, unless the batch has them all */
 };
 

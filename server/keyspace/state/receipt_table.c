@@ -17,6 +17,7 @@
 #define NAME            "torc-run"
 #define TABLE_BYTES_MAX ((size_t)256 << 20) /* as much as a replica may lag by default */
 #define UNUSED_US       600000000 /* how long a proxy has to ask about a connection that has ended */
+#define SECOND_US       1000000
 #define DROPS_AT_ONCE   8
 #define DRIFT_DIVISOR   32 /* as for leases, two clocks may differ in speed by about 3 % */
 
@@ -235,6 +236,15 @@ static inline void limit_contents(enum receipt_kind *kind, struct slice *content
     if (unlikely(*kind == RECEIPT_NO_REPLY)) contents->len = 0;
 }
 
+bool receipt_table_allow(struct receipt_table *t, size_t len) {
+    int64_t now_us = io_elapsed_us(t->io);
+    int64_t until_us =
+        MAX(t->allowed_us, now_us - SECOND_US) + (int64_t)(len * SECOND_US / RECEIPT_BYTES_MAX);
+    if (until_us > now_us) return false;
+    t->allowed_us = until_us;
+    return true;
+}
+
 void receipt_table_note(struct receipt_table *t, struct receipt_sender *s, uint64_t number,
                         struct slice reply) {
     if (unlikely(t->bytes > TABLE_BYTES_MAX)) return;
@@ -421,7 +431,7 @@ void receipt_table_follow(struct receipt_table *t) {
 /* --- life --- */
 
 void receipt_table_init(struct receipt_table *t, struct keyspace *ks, struct io *io) {
-    *t = (struct receipt_table){.keyspace = ks, .io = io, .horizon_ms = ks->now_ms};
+    *t = (struct receipt_table){.keyspace = ks, .io = io, .horizon_ms = ks->now_ms, .allowed_us = INT64_MIN};
     map_init(&t->senders, hash_slice(&ks->secret, SLICE(NAME)));
     list_init(&t->unused);
     buf_append_str(&t->message, NAME " ");

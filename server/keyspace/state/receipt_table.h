@@ -58,6 +58,7 @@ struct receipt_table {
     int64_t horizon_ms;
     bool is_in_use;         /* files and snapshots have the horizon */
     int64_t not_leading_us; /* when the server was last a replica, or loading */
+    int64_t allowed_us;     /* the allowance of long replies is spent up to this time */
     size_t bytes, booked_bytes;
     struct buf drafts;              /* the ids and numbers of entries that may be drafts */
     struct receipt_sender *writing; /* whose message is being built, or NULL */
@@ -83,6 +84,8 @@ struct receipt_sender *receipt_sender_get(struct receipt_table *t, uint64_t id);
 void receipt_sender_set_session(struct receipt_table *t, struct receipt_sender *s, struct session *session);
 void receipt_sender_release(struct receipt_table *t, struct receipt_sender *s, uint64_t received);
 
+/* Takes a reply's length from the allowance of RECEIPT_BYTES_MAX a second, unless too little is left. */
+bool receipt_table_allow(struct receipt_table *t, size_t len);
 /* Adds a receipt that needs no record until its sender's next one, because its request has changed nothing.
  */
 void receipt_table_note(struct receipt_table *t, struct receipt_sender *s, uint64_t number,
