@@ -98,6 +98,8 @@ bool exec_is_paused(const struct exec *x); /* a primary's stream waits, too */
 int64_t exec_all_paused_ms(const struct exec *x);
 /* The data changes by commands only: nothing expires, nothing is evicted. */
 void exec_keep_still(struct exec *x, bool still);
+/* A primary without a lease may have been replaced, so it expires and evicts no key, as during a pause. */
+void exec_note_lease(struct exec *x, bool lacks_lease);
 /* Ends a pause that is over, serves sessions whose keys changed outside of requests (expiry), answers those
  * that have timed out. Once a turn, after keyspace_set_now, and after background work. */
 void exec_run_due(struct exec *x);

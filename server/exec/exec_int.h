@@ -114,7 +114,7 @@ struct exec {
     struct commit_gate gate;
     struct durability durability;
     struct pause pause;
-    bool still; /* exec_keep_still */
+    bool still, lacks_lease; /* exec_keep_still, exec_note_lease */
     struct yield_state yield;
     struct session no_client; /* for calls that no client has sent */
     char error[256];          /* the text of a refusal of checks.c */

@@ -47,7 +47,7 @@ void exec_unpause(struct exec *x) {
     struct pause *p = &x->pause;
     if (!p->active) return;
     p->active = false;
-    x->keyspace->paused = x->still;
+    x->keyspace->paused = x->still || x->lacks_lease;
     exec_look_at_switches(x);
     hold_release(x, HOOK_CLIENT_PAUSE);
 }
@@ -62,7 +62,12 @@ int64_t exec_all_paused_ms(const struct exec *x) {
 
 void exec_keep_still(struct exec *x, bool still) {
     x->still = x->keyspace->frozen = still;
-    x->keyspace->paused = still || x->pause.active;
+    x->keyspace->paused = still || x->lacks_lease || x->pause.active;
+}
+
+void exec_note_lease(struct exec *x, bool lacks_lease) {
+    x->lacks_lease = lacks_lease;
+    exec_keep_still(x, x->still);
 }
 
 void pause_end_if_over(struct exec *x) {

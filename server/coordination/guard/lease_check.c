@@ -48,6 +48,7 @@ static void set_expired(struct guard *g, bool expired, bool ran) {
     if (changed) {
         guard_state_change(&g->state, expired ? GUARD_PRIMARY_EXPIRED : GUARD_PRIMARY);
         __atomic_store_n(&g->heartbeat.board.waits, expired, __ATOMIC_SEQ_CST);
+        exec_note_lease(g->parts.exec, expired);
     }
     if (changed || !ran) g->parts.withhold(g->parts.owner, expired, changed && expired && ran);
 }
@@ -77,6 +78,7 @@ int64_t guard_lease_ms(const struct guard *g) {
 void guard_fail_withheld_replies(struct guard *g) {
     g->parts.withheld_failed(g->parts.owner, unconfirmed_error);
     __atomic_store_n(&g->heartbeat.board.waits, false, __ATOMIC_SEQ_CST);
+    exec_note_lease(g->parts.exec, false);
     g->parts.withhold(g->parts.owner, false, false);
 }
 
