@@ -136,6 +136,7 @@ struct clients {
     struct servers *servers;
     const struct client_hooks *hooks;
     const struct request_ops *ops; /* given to each of their requests: see redirect.h */
+    struct map_listener listener;
     struct link all;
     size_t count;
     uint64_t next_id;
@@ -179,9 +180,11 @@ struct client {
     uint64_t id;
     uint64_t address_hash;
     int db;
-    uint64_t conns_id; /* its tracking connections (tracking_conns.h); 0: the common ones */
-    uint64_t epoch;    /* servers.epoch at which its requests in flight were routed */
-    uint64_t wrote;    /* union of upstream.bit of the shards that it wrote to */
+    uint64_t conns_id;        /* its tracking connections (tracking_conns.h); 0: the common ones */
+    uint64_t epoch;           /* servers.epoch at which its requests in flight were routed */
+    uint64_t wrote;           /* union of upstream.bit of the shards that it wrote to */
+    uint64_t unwaited_serial; /* of its first write that no WAIT has confirmed; 0: none */
+    bool may_have_lost_write; /* a failover came after the reply to that write */
     enum client_wait wait;
     /* Requests in the order of their replies. All have REQUEST_QUEUED, `queued` counts them, and only the
      * first may write to `out`. */
@@ -316,5 +319,11 @@ void client_flush(struct client *c);
 void client_wake(struct client *c);
 /* Resumes parsing the input buffered in the tail, or goes on with a detour. */
 void client_go_on(struct client *c);
+
+/* For WAIT. `shards` is a union of upstream.bit. */
+static inline void client_note_write(struct client *c, const struct request *whole, uint64_t shards) {
+    c->wrote |= shards;
+    if (unlikely(c->unwaited_serial == 0)) c->unwaited_serial = whole->serial;
+}
 
 #endif

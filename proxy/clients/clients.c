@@ -98,6 +98,17 @@ static uint64_t first_id(const struct crew *crew) {
     return strtoull(crew->run_id + sizeof(crew->run_id) - 1 - 44 / 4, NULL, 16);
 }
 
+/* A write that still awaits its reply is recovered or repeated, so only an answered one can be lost. */
+static void on_map_changed(struct map_listener *l, const struct topology *old, const struct topology *now) {
+    struct clients *all = LIST_OWNER(l, struct clients, listener);
+    if (all->servers->lossy_shards == 0) return;
+    LIST_EACH(struct client, c, &all->all, all) {
+        bool is_answered = c->first == NULL || c->first->serial > c->unwaited_serial;
+        if (c->unwaited_serial && is_answered && c->wrote & all->servers->lossy_shards)
+            c->may_have_lost_write = true;
+    }
+}
+
 void clients_init(struct clients *c, struct thread *t, struct servers *servers,
                   const struct client_hooks *hooks, const struct request_ops *ops) {
     *c = (struct clients){.thread = t, .servers = servers, .hooks = hooks, .ops = ops};
@@ -111,6 +122,8 @@ void clients_init(struct clients *c, struct thread *t, struct servers *servers,
     c->commands = mem_zalloc(CMD_COUNT * sizeof(*c->commands));
     c->calls = call_stats_create();
     servers->traffic.logged = callers_name;
+    c->listener.changed = on_map_changed;
+    servers_listen(servers, &c->listener);
     t->members[CREW_CLIENTS] = c;
 }
 

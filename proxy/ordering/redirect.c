@@ -611,7 +611,7 @@ bool redirect_lost(struct backend *b, struct request *r) {
 }
 
 static void writes(struct request *r, uint64_t bit) {
-    if (r->client) r->client->wrote |= bit;
+    if (r->client) client_note_write(r->client, r, bit);
 }
 
 const struct request_ops redirect_ops = {redirect_refused, redirect_lost, writes, redirect_probe_done};

@@ -3,6 +3,7 @@
  * unmapped before. */
 #include "proxy/servers/servers.h"
 #include "common/base/mem.h"
+#include "common/failover/lease.h"
 #include "proxy/core/watermarks.h"
 #include "proxy/servers/backend.h"
 #include "proxy/servers/hints.h"
@@ -179,6 +180,16 @@ static bool has_switched_sites(const struct topology *old, const struct topology
            strcmp(now->shards[is].primary.site, old->shards[was].primary.site) != 0;
 }
 
+/* A primary that hands over keeps its connections, and holds requests for less time than a silent one, whose
+ * lease has to end first. */
+static bool has_failed(const struct upstream *u) {
+    LIST_EACH(const struct backend, b, &u->backends, all) {
+        if (b->kind == BACKEND_SHARED && b->first && io_now_us(u->thread->io) - b->first->sent_us > LEASE_US)
+            return true;
+    }
+    return u->failures || list_empty(&u->backends);
+}
+
 /* Builds the upstreams of a shard whose servers or roles have changed. Adds former primaries to `demoted`. */
 static struct upstream *assemble_shard(struct servers *s, struct spares *spares, uint16_t shard,
                                        struct spares *demoted) {
@@ -187,6 +198,7 @@ static struct upstream *assemble_shard(struct servers *s, struct spares *spares,
     u->in_pool = s->map->is_pool;
     if (u->primary) {
         log_notice(s->thread->log, "%s is primary of shard '%s' now", u->at, of->name);
+        if (!of->has_acks && has_failed(u->primary)) s->lossy_shards |= u->bit;
         u->primary = NULL;
         u->demoted_us = 0;
         u->down_since_us = 0;
@@ -314,6 +326,7 @@ void servers_take(struct servers *s, const struct topology *map) {
     sort_upstreams(s, old);
     TOPOLOGY_FOR(shard, map) locate_shard(s, shard);
     notify_listeners(s, old);
+    s->lossy_shards = 0;
     topology_return(&old);
 }
 

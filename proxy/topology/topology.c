@@ -41,6 +41,7 @@ static void copy_members(struct topology_shard *to, const struct topology_shard 
     to->primary = copy_server(&from->primary);
     to->replica_count = from->replica_count;
     to->epoch = from->epoch;
+    to->has_acks = from->has_acks;
     memcpy(to->run, from->run, sizeof(to->run));
     for (unsigned i = 0; i < from->replica_count; i++)
         to->replica[i] = copy_server(&from->replica[i]);

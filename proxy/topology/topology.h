@@ -40,7 +40,8 @@ struct topology_shard {
     struct topology_server primary;
     struct topology_server replica[TOPOLOGY_REPLICAS_MAX];
     unsigned replica_count;
-    uint64_t epoch;              /* of its group in the record */
+    uint64_t epoch; /* of its group in the record */
+    bool has_acks;
     char run[RECORD_ID_LEN + 1]; /* the primary's run id in the record, or "" */
 };
 

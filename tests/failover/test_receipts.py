@@ -4,6 +4,7 @@ A primary that wants more acknowledgements than it has replicas holds its replie
 import concurrent.futures
 import random
 import threading
+import time
 
 import pytest
 from lib import Deployment, ReplyError, wait_until
@@ -395,6 +396,71 @@ def test_a_session_is_not_replicated_when_it_is_read_and_renewed(sandbox):
     wait_until_replicas_show(deployment, "a", ["STRLEN", "session", len(value) + 1])
     primary.kill()
     assert [client.read() for _ in requests] == [value, value, 1, value, value, len(value) + 1]
+
+
+def test_reads_beside_small_writes_add_little_to_the_stream(sandbox):
+    deployment = start(sandbox)
+    primary, client, value = deployment.primary("a"), deployment.proxy.connect(), b"v" * 100000
+    client.run("HSET", "{s}ession", "data", value)
+    read, script = ("HGET", "{s}ession", "data"), "redis.call('INCR', KEYS[2]) return redis.call('HGET', KEYS[1], 'data')"
+    requests = [("HGETEX", "{s}ession", "EX", 1000, "FIELDS", 1, "data"), read, ("HSET", "{s}ession", "seen", 1),
+                ("MULTI",), read, ("INCR", "{s}hits"), ("EXEC",), ("EVAL", script, 2, "{s}ession", "{s}hits")]
+    offset, began = primary.info("replication")["master_repl_offset"], time.monotonic()
+    replies(client, 200 * requests)  # 80 MB
+    assert primary.info("replication")["master_repl_offset"] - offset < (2 + time.monotonic() - began) * 2**20
+
+
+def test_a_batch_that_is_read_and_trimmed_is_recovered(sandbox):
+    """Its reply is the only copy, so no allowance limits it."""
+    deployment = start(sandbox)
+    primary, jobs = deployment.primary("a"), [b"%03d" % number * 170000 for number in range(12)]
+    workers = [deployment.proxy.connect() for _ in jobs]
+    workers[0].run("RPUSH", "jobs", *jobs)
+    hold_replies(primary)
+    for worker in workers:
+        send_multi(worker, [["LRANGE", "jobs", 0, 0], ["LTRIM", "jobs", 1, -1]])
+    wait_until_replicas_show(deployment, "a", ["LLEN", "jobs", 0])
+    primary.kill()
+    assert sorted(worker.read()[0][0] for worker in workers) == jobs
+
+
+@pytest.mark.parametrize("acks, fault, is_doubtful", [(0, "kill", True), (0, "hang", True), (0, "handover", False), (1, "kill", False)])
+def test_wait_confirms_no_write_that_a_failover_may_have_lost(sandbox, acks, fault, is_doubtful):
+    deployment = start(sandbox)
+    deployment.set_acks(acks, "a")
+    deployment.set_down_after(2000, "a")
+    primary = deployment.primary("a")
+    unconfirmed, confirmed, paused = (deployment.proxy.connect() for _ in range(3))
+    unconfirmed.run("SET", "order", 1)
+    assert replies(confirmed, [("SET", "earlier", 1), ("WAIT", 2, 0)]) == [b"OK", 2]
+    if fault == "handover":
+        deployment.hand_over("a")
+    else:
+        {"kill": primary.kill, "hang": primary.pause}[fault]()
+    if fault == "hang":
+        unconfirmed.send("GET", "order")  # an idle thread of the proxy notices no silence
+    paused.run("SET", "during", 1)
+    assert fault != "hang" or unconfirmed.read() == b"1"
+    assert confirmed.run("WAIT", 1, 0) >= 1 and paused.run("WAIT", 1, 0) >= 1
+    if is_doubtful:
+        with pytest.raises(ReplyError, match="^UNCONFIRMED"):
+            unconfirmed.run("WAIT", 1, 0)
+    assert unconfirmed.run("WAIT", 1, 0) >= 1
+
+
+def test_a_replaced_primary_announces_no_expiry(sandbox):
+    """It wakes without a lease, and with keys that are due, which its successor may have renewed."""
+    deployment = start(sandbox, options=("--notify-keyspace-events", "Ex"))
+    deployment.set_down_after(1000, "a")
+    primary, client = deployment.primary("a"), deployment.proxy.connect()
+    keys = ["key:%d" % number for number in range(100)]
+    replies(client, [("SET", key, 1, "EX", 3) for key in keys])
+    began = time.monotonic()
+    with primary.paused():
+        deployment.wait_for_failover(primary)
+        wait_until(lambda: time.monotonic() > began + 3, "the keys are due")
+    wait_until(lambda: primary.info("replication")["role"] == "slave", "it is a replica")
+    assert primary.info("stats")["expired_keys"] == 0
 
 
 def test_many_large_pops_are_recovered(sandbox):

@@ -517,7 +517,7 @@ static void send_to_coordinator(struct across *a) {
     a->backend->owner = a;
     a->backend->extra_us = 0;
     a->backend->pushed = on_pushed;
-    c->wrote |= a->written;
+    if (a->written) client_note_write(c, a->request.whole, a->written);
     if (!a->was_sent && !a->request.is_repeat) tally_request(c, buf_slice(&a->text));
     a->was_sent = true;
     if (a->request.is_multi)

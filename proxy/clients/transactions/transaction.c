@@ -660,7 +660,7 @@ static void send_all(struct transaction *t, struct backend *b) {
     t->moved = t->parted = false;
     buf_clear(&t->crossslot);
     buf_clear(&t->refusal);
-    if (t->writes && t->whole->client) t->whole->client->wrote |= b->upstream->bit;
+    if (t->writes && t->whole->client) client_note_write(t->whole->client, t->whole, b->upstream->bit);
     struct request *first = part_new(t, request_ignore);
     /* Where pins can change, the keys of one slot may have parted when they arrive. */
     if (t->places.spans || t->has_scripts || t->follows_links || t->clients->servers->map->can_migrate)

@@ -93,7 +93,7 @@ static void part_done(struct request *r) {
 
 static void part_writes(struct request *r, uint64_t bit) {
     const struct gather *g = r->owner;
-    if (g->whole->client) g->whole->client->wrote |= bit;
+    if (g->whole->client) client_note_write(g->whole->client, g->whole, bit);
 }
 
 static bool part_refused(struct backend *b, struct request *r) {
@@ -451,7 +451,16 @@ static bool waited(struct gather *g) {
     struct client *c = g->whole->client;
     if (c == NULL) return true;
     gather_end_wait(c);
-    gather_merge(g, &g->whole->reply);
+    struct buf *reply = &g->whole->reply;
+    if (c->may_have_lost_write)
+        buf_append_str(
+            reply,
+            "-UNCONFIRMED A primary has failed after writes of this connection, which may be lost\r\n");
+    else
+        gather_merge(g, reply);
+    if (c->may_have_lost_write || (reply->ptr[0] != '-' && !slice_eq(buf_slice(reply), SLICE(":0\r\n"))))
+        c->unwaited_serial = 0;
+    c->may_have_lost_write = false;
     return true;
 }
 

@@ -66,6 +66,7 @@ static bool is_served(const struct record *r, unsigned group) {
 static void set_identities(struct topology_shard *shard, const struct record_group *g) {
     char at[TOPOLOGY_TEXT_MAX + 1];
     shard->epoch = g->epoch;
+    shard->has_acks = g->acks > 0;
     memcpy(shard->run, g->run, sizeof(shard->run));
     memcpy(shard->primary.member, g->primary, sizeof(shard->primary.member));
     memcpy(shard->primary.site, record_primary(g)->site, sizeof(shard->primary.site));
