@@ -463,6 +463,16 @@ def test_a_replaced_primary_announces_no_expiry(sandbox):
     assert primary.info("stats")["expired_keys"] == 0
 
 
+def test_a_backup_has_no_value_that_was_just_removed(sandbox):
+    deployment = start(sandbox, options=("--rdbcompression", "no"))
+    client = deployment.proxy.connect()
+    replies(client, [("SET", "kept", "a public value"), ("SET", "token", "a secret value"), ("GETDEL", "token")])
+    deployment.proxy.kill()  # so it confirms no reply, and the receipt stays
+    deployment.order("backup", sandbox.folder / "backup")
+    contents = b"".join(path.read_bytes() for path in (sandbox.folder / "backup").glob("*.rdb"))
+    assert b"a public value" in contents and b"a secret value" not in contents
+
+
 def test_many_large_pops_are_recovered(sandbox):
     deployment = start(sandbox)
     primary, jobs = deployment.primary("a"), [b"%03d" % number * 170000 for number in range(80)]

@@ -21,7 +21,7 @@
 #include "common/io/io_job.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/databases.h"
-#include "server/keyspace/state/registry.h"
+#include "server/keyspace/state/receipt_table.h"
 #include "server/keyspace/walk.h"
 #include "server/memory/budget/budget.h"
 #include "server/persist/snapshot/part.h"
@@ -530,6 +530,7 @@ static void put_aux_int(struct snapshot *s, const char *name, int64_t value) {
 }
 
 static bool has_state(const struct snapshot *s, const struct state_kind *kind) {
+    if (s->conf.omits_receipts && kind == &receipt_table_state) return false;
     return s->part == NULL || part_has_state(s->part, kind);
 }
 

@@ -377,6 +377,10 @@ static void send_version(struct full_sync *f, struct replica *replica, void *arg
     write_to(replica, line, (size_t)snprintf(line, sizeof(line), ":%d\r\n", snapshot_version(f->snapshot)));
 }
 
+static void note_tool(struct full_sync *f, struct replica *replica, void *only_tools) {
+    *(bool *)only_tools &= replica->is_tool;
+}
+
 static void begin(struct full_sync *f) {
     const struct full_sync_parts *parts = &f->parts;
     struct format format = choose_format(f);
@@ -389,6 +393,8 @@ static void begin(struct full_sync *f) {
     struct snapshot_conf conf;
     persist_snapshot_conf(parts->persist, &conf);
     conf.folder = *parts->persist->folder;
+    conf.omits_receipts = true;
+    each(f, REPLICA_SYNCING, note_tool, &conf.omits_receipts);
     f->any_behind = true;
     f->any_near = false;
     each(f, REPLICA_SYNCING, note_near, &f->any_near);
