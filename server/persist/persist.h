@@ -14,7 +14,6 @@
 #include "server/persist/files/libraries.h"
 #include "server/persist/files/origin.h"
 #include "server/persist/files/stream_point.h"
-#include "server/persist/save_points.h"
 #include "server/persist/synced.h"
 
 #define PERSIST_LOADING_ERROR "LOADING Redis is loading the dataset in memory"
@@ -63,6 +62,14 @@ struct persist_stats {
     uint64_t failures; /* of background saves, since the last save that succeeded */
     uint64_t saves, keys_loaded, keys_expired;
     uint64_t payloads_checked; /* of RESTORE, since CONFIG RESETSTAT */
+};
+
+struct save_points {
+    bool is_member; /* of a deployment, whose copies are backups and not the shards' snapshots */
+    bool has_warned_of_cost;
+    /* Of the writes that a start would replay: */
+    uint64_t writes_began_us; /* exec_writes_us before the first of them */
+    uint64_t peak_bytes;      /* of the data */
 };
 
 /* What DEBUG RELOAD does besides. */
@@ -179,6 +186,8 @@ void persist_load_step(struct persist *p);
 void persist_save_soon(struct persist *p);
 /* The same, unless a snapshot with a higher number than `begun` is under way, or one has just failed. */
 void persist_save_after(struct persist *p, uint64_t begun);
+/* A snapshot or a base of the append-only file begins, so a start will replay no earlier write. */
+void save_points_forget_writes(struct persist *p);
 /* A sync has replaced all data. `saves`: no append-only file stores it, so save points have to. */
 void persist_data_replaced(struct persist *p, bool saves);
 /* Why what is under way has to be put off, or NULL (backpressure.h). */

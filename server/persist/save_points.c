@@ -1,7 +1,9 @@
-/* See save_points.h. */
-#include "server/persist/save_points.h"
+/* When the option `save` asks for a snapshot.
+ *
+ * Points that the user has set are always obeyed. While the append-only file has every write, the default
+ * points below an hour are skipped where a snapshot would cost much and gain little. */
 #include "server/memory/budget/budget.h"
-#include "server/persist/persist.h"
+#include "server/persist/persist_int.h"
 #include <sys/param.h>
 
 #define HOUR_S            3600
