@@ -45,6 +45,8 @@ def causes(repl_timeout_s):
         "TorcReplicaLags": (repl_timeout_s, {'redis_connected_slave_lag_seconds{slave_state="online"}': lambda age: age}),
         "TorcMemoryNearLimit": (LASTING_S, {"redis_memory_used_bytes": 95, "redis_memory_max_bytes": 100, **PRIMARY}),
         "TorcDiskNearLimit": (LASTING_S, {"torc_disk_used_bytes": 95, "torc_disk_capacity_bytes": 100, **PRIMARY}),
+        "TorcDiskSpaceLow": (LASTING_S, {'torc_file_system_%s_bytes{file_system="a"}' % name: 100 for name in ("peak", "files")}
+                             | {'torc_file_system_free_bytes{file_system="a"}': 0}),
         "TorcDiskCannotFreeMemory": (LASTING_S, {"torc_disk_unmovable_bytes": 95, "redis_memory_max_bytes": 100}),
         "TorcDataOutgrowsLimits": (LASTING_S, {"torc_disk_halts_loading": 1}),
         "TorcDiskErrors": (LASTING_S, {"torc_disk_read_errors": lambda age: min(1, age // 60)}),
