@@ -49,6 +49,7 @@ enum budget_state budget_state(const struct memory_budget *b) {
     bool must_spill = budget_used(b) > b->spill_limit;
     if (must_spill && disk == OFFER_OPEN) return BUDGET_MAKING_ROOM;
     bool is_over = bytes_over(b, b->tolerated_bytes) > 0;
+    if (disk == OFFER_OPEN) return BUDGET_FREE; /* also on the way down to a lower limit */
     if (is_over && (b->offers[ROOM_COMPRESS] == OFFER_OPEN || b->offers[ROOM_BORROW] == OFFER_OPEN))
         return BUDGET_MAKING_ROOM;
     if (disk == OFFER_FAILING && (must_spill || is_over)) return BUDGET_DISK_FAILING;

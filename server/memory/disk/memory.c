@@ -1,4 +1,6 @@
 /* The memory limit of a server with a disk, and what is exempt from it. */
+#include "common/base/num.h"
+#include "server/keyspace/background/evict.h"
 #include "server/keyspace/background/shadow.h"
 #include "server/keyspace/disk/busy_values.h"
 #include "server/keyspace/disk/damage_search.h"
@@ -48,13 +50,33 @@ int64_t disk_margin_of(int64_t limit) {
     return MIN(limit / DISK_MARGIN_SHARE, MARGIN_BYTES_MAX);
 }
 
+/* Whether the disk, or else eviction, can still bring memory down to the limit. */
+static bool is_on_way_down(const struct disk_owner *o, int64_t limit) {
+    const struct keyspace *ks = o->parts.keyspace;
+    return budget_used(ks->budget) > limit && ks->budget->offers[ROOM_DISK] == OFFER_OPEN &&
+           (MAX(o->watch.unmovable_bytes, o->watch.stuck_bytes) < (uint64_t)limit ||
+            evict_reclaimable_bytes(ks));
+}
+
+/* Writers wait above spill_limit. After the limit was lowered, that follows the used memory down, a margin
+ * above it, so that no writer waits for the whole move. */
 void disk_follow_limit(struct disk_owner *o) {
     struct keyspace *ks = o->parts.keyspace;
+    struct memory_budget *b = ks->budget;
     struct disk *d = o->disk;
-    ks->budget->spill_limit = disk_memory_limit(o);
+    int64_t limit = disk_memory_limit(o);
+    b->spill_limit = is_on_way_down(o, limit)
+                         ? num_clamp(budget_used(b) + disk_margin_of(limit), limit, MAX(b->spill_limit, limit))
+                         : limit;
     size_t keys = keyspace_count(ks) + (ks->shadow ? shadow_count(ks->shadow) : 0);
-    d->newcomers_max = MIN((size_t)ks->budget->spill_limit / MEMORY_PER_NEWCOMER, keys + UINT16_MAX);
-    copies_set_size(&d->copies, MIN((uint64_t)ks->budget->spill_limit, (uint64_t)ks->account->used * 2));
+    d->newcomers_max = MIN((size_t)limit / MEMORY_PER_NEWCOMER, keys + UINT16_MAX);
+    copies_set_size(&d->copies, MIN((uint64_t)limit, (uint64_t)ks->account->used * 2));
+}
+
+/* Writers get only half of the room that the move makes, so it ends even if they outrun the disk. */
+void disk_note_freed(struct disk_owner *o, int64_t bytes) {
+    struct memory_budget *b = o->parts.keyspace->budget;
+    b->spill_limit -= MAX(MIN(bytes / 2, b->spill_limit - disk_memory_limit(o)), 0);
 }
 
 /* --- room for requests --- */

@@ -60,6 +60,7 @@ bool disk_open_file(struct disk_owner *o, struct conf_error *err) {
     o->folder = mem_strdup(o->conf.dir ? o->conf.dir : "");
     ks->disk = o->disk;
     ks->budget->disk_facts = (struct fact_source){disk_fill_facts, o};
+    ks->budget->spill_limit = INT64_MAX; /* until disk_follow_limit lowers it */
     budget_offer(ks->budget, ROOM_DISK, OFFER_OPEN);
     cold_values_start(o->parts.exec);
     log_notice(o->parts.log, "Values that do not fit into memory go to a file without a name in %s",
@@ -120,12 +121,14 @@ static void take_arrived(void *self, struct loop *loop) {
 
 static enum spill_result spill_some(struct disk_owner *o, struct budget *budget) {
     enum spill_result result = SPILL_GOES_ON;
+    int64_t used = budget_used(o->parts.keyspace->budget);
     for (unsigned i = 1; result == SPILL_GOES_ON && disk_must_spill(o); i++) {
         result = spill_step(o->disk, true);
         /* Each of the steps may be for a large value. */
         if ((i % STEPS_PER_LOOK == 0 || o->disk->record.bytes.len > UINT16_MAX) && !budget_allows(budget))
             break;
     }
+    disk_note_freed(o, used - budget_used(o->parts.keyspace->budget));
     return result;
 }
 
@@ -162,11 +165,9 @@ static enum room_offer room_after(struct disk_owner *o, enum spill_result result
     disk_follow_share(o, result);
     if (awaits_walk(o)) o->disk->is_full = false;
     if (segments_failure(&d->file) && result != SPILL_FULL && result != SPILL_NOTHING) return OFFER_FAILING;
-    if (ks->budget->spill_limit != disk_memory_limit(o)) disk_follow_limit(o);
-    bool lacks_values =
-        result == SPILL_NOTHING &&
-        (d->file.limit == 0 ||
-         budget_used(ks->budget) > ks->budget->spill_limit - disk_margin_of(ks->budget->spill_limit));
+    int64_t limit = disk_memory_limit(o);
+    bool lacks_values = result == SPILL_NOTHING &&
+                        (d->file.limit == 0 || budget_used(ks->budget) > limit - disk_margin_of(limit));
     return o->disk->is_full || lacks_values ? OFFER_NONE : OFFER_OPEN;
 }
 
@@ -240,7 +241,9 @@ static void work(void *self, struct loop *loop) {
     o->has_work |= spills && result == SPILL_GOES_ON && disk_must_spill(o);
     if (d->spills_all && !d->spills_named && result == SPILL_NOTHING) write_open_segment(d);
     disk_exempt_requests(o, result);
-    budget_offer(ks->budget, ROOM_DISK, guard_machine(o, room_after(o, result)));
+    budget_offer(ks->budget, ROOM_DISK, room_after(o, result));
+    if (ks->budget->spill_limit != disk_memory_limit(o)) disk_follow_limit(o);
+    budget_offer(ks->budget, ROOM_DISK, guard_machine(o, ks->budget->offers[ROOM_DISK]));
     if (d->file.limit == 0 && d->file.count == 0 && !d->leaving && !d->file.assemblies &&
         list_empty(&d->large_claims))
         close_file(o);

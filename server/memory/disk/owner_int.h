@@ -27,6 +27,7 @@ void disk_fill_facts(const void *owner, struct memory_facts *facts);
 int64_t disk_memory_limit(const struct disk_owner *o);
 int64_t disk_margin_of(int64_t limit);
 void disk_follow_limit(struct disk_owner *o);
+void disk_note_freed(struct disk_owner *o, int64_t bytes);
 void disk_count_memory(struct disk_owner *o);
 void disk_reserve_working_memory(struct disk_owner *o);
 bool disk_must_spill(struct disk_owner *o);
