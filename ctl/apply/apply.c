@@ -73,6 +73,12 @@ static void report(const struct apply *a, const char *event, const char *prefix,
     if (a->c->json) ctl_print_event(event, text);
 }
 
+/* Whether the passwords change now, although the later steps have obstacles. */
+static bool has_early_steps(const struct apply *a) {
+    return !a->passwords_match && !a->c->dry_run && a->obstacles.count &&
+           a->obstacles.count == a->needs_up.count;
+}
+
 static void show_plan(const struct apply *a) {
     if (a->step_count) ctl_say(a->c, "To match %s:\n", a->d->path);
     for (const struct step *step = a->steps; step < a->steps + a->step_count; step++) {
@@ -88,6 +94,10 @@ static void show_plan(const struct apply *a) {
     }
     for (size_t i = 0; i < a->notices.count; i++)
         report(a, "notice", "Notice: ", a->notices.items[i].bytes);
+    if (has_early_steps(a))
+        report(a, "notice", "Notice: ",
+               "This run changes only the passwords. The other steps need 'torc-ctl up', which works "
+               "afterwards.");
 }
 
 static bool has_no_obstacle(struct apply *a) {
@@ -119,7 +129,7 @@ static bool is_allowed(struct apply *a) {
             "%s was applied before, and another version after it, so nothing was changed. Copy the "
             "current version to this machine, or go back to this one with --revert",
             history_age_of(&a->history, a->d) == HISTORY_OLDER_FILE ? "this file" : "this password file");
-    if (!has_no_obstacle(a)) return false;
+    if (!has_early_steps(a) && !has_no_obstacle(a)) return false;
     if (shrinking && a->c->yes && !a->c->dry_run && !a->options.shrink && !a->options.revert)
         return ctl_error(a->c,
                          "--yes alone does not cover this step, so nothing was changed: %s If this is the "
@@ -188,6 +198,7 @@ static bool ends_round(const struct step *step) {
 
 static bool run_round(struct apply *a, const struct texts *confirmed, struct texts *finished) {
     for (const struct step *step = a->steps; step < a->steps + a->step_count; step++) {
+        if (a->obstacles.count && step->stage > STAGE_OLD_PASSWORDS) break;
         if (texts_find(finished, buf_slice(&step->text)) ||
             (step->stage == STAGE_RESTART && texts_find(finished, SLICE("restart")))) {
             show_plan(a);
@@ -210,7 +221,7 @@ static bool run_round(struct apply *a, const struct texts *confirmed, struct tex
 static bool compare_again(struct apply *a) {
     CTL_WAIT(w, &a->c->link, CTL_WAIT_BRIEF_MS) {
         if (!compare(a)) return false;
-        if (a->obstacles.count == 0) break;
+        if (a->obstacles.count == 0 || has_early_steps(a)) return true;
     }
     return has_no_obstacle(a);
 }

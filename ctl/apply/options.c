@@ -239,8 +239,8 @@ static void note_fixed(struct apply *a, struct comparison *found, const struct l
                   "configuration file, and restart it.",
                   process_kind_name(p->kind), address.text, name);
     } else if (p->kind == PROCESS_SERVER && !process_is_recorded(a, &a->view.record, p, NULL)) {
-        plan_note(
-            &a->obstacles,
+        plan_await_up(
+            a,
             "The new server %s was started with another '%s'. Run 'torc-ctl down' and 'torc-ctl up' with "
             "this file on its machine.",
             address.text, name);
@@ -328,7 +328,7 @@ static void compare_ports(struct apply *a, const struct restart_verdict *v, cons
     if (p->machine == a->machine.index || !v->tells_labels ||
         !relocate_is_due_at(a->d, &a->layout, &a->history, p, buf_slice(&v->next_label)))
         return;
-    plan_note(&a->obstacles, "The processes on %s have other ports than this file gives them.", host);
+    plan_await_up(a, "The processes on %s have other ports than this file gives them.", host);
     plan_note(&a->machines_without_up, "%s", host);
 }
 

@@ -284,9 +284,6 @@ static bool add_passwords(struct apply *a, const struct step *step) {
 }
 
 static bool remove_passwords(struct apply *a, const struct step *step) {
-    LAYOUT_FOR(p, &a->layout) {
-        observed_of(a, p)->answers &= p->state != LAYOUT_LEAVES;
-    }
     if (!share_user(a, true) || !for_all(a, accept_only)) return false;
     if (deployment_option(a->d, PROCESS_PROXY, "default-user")) proxies_await_users(a->c);
     stored_passwords_drop_former(a->machine.folder);

@@ -11,6 +11,7 @@ void plan_clear(struct apply *a) {
     a->steps = NULL;
     a->step_count = 0;
     texts_clear(&a->obstacles);
+    texts_clear(&a->needs_up);
     texts_clear(&a->notices);
     texts_clear(&a->users);
     texts_clear(&a->fixed_names);
@@ -50,6 +51,17 @@ void plan_note(struct texts *list, const char *format, ...) {
     buf_vprintf(&text, format, args);
     va_end(args);
     if (texts_find(list, buf_slice(&text)) == NULL) texts_add(list, buf_slice(&text), 0);
+    buf_deinit(&text);
+}
+
+void plan_await_up(struct apply *a, const char *format, ...) {
+    struct buf text = {0};
+    va_list args;
+    va_start(args, format);
+    buf_vprintf(&text, format, args);
+    va_end(args);
+    plan_note(&a->obstacles, "%s", buf_cstr(&text));
+    plan_note(&a->needs_up, "%s", buf_cstr(&text));
     buf_deinit(&text);
 }
 

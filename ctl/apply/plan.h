@@ -18,11 +18,15 @@ struct apply_options {
 };
 
 /* The order of the steps. Everything joins before a working member leaves, so that no group is ever weaker
- * than before or after, and so that the ports of joining servers stay the same if the run is repeated. */
+ * than before or after, and so that the ports of joining servers stay the same if the run is repeated.
+ *
+ * `up` refuses to run beside processes with other passwords, and later steps may need `up`. So the passwords
+ * change first, and wait for nothing that `up` does. */
 enum stage {
     STAGE_START,
-    STAGE_MIGRATION,     /* one that is running already */
-    STAGE_NEW_PASSWORDS, /* a new process may know only these */
+    STAGE_MIGRATION, /* one that is running already */
+    STAGE_NEW_PASSWORDS,
+    STAGE_OLD_PASSWORDS,
     STAGE_LOWER_ACKS,
     STAGE_REMOVE_HOMES,
     STAGE_JOIN,
@@ -36,7 +40,6 @@ enum stage {
     STAGE_LESS_MEMORY, /* and less persistence: once keys have moved to new shards, and after restarts */
     STAGE_SITES,
     STAGE_RAISE_ACKS,
-    STAGE_OLD_PASSWORDS,
     STAGE_REWRITE,
 };
 
@@ -95,7 +98,8 @@ struct apply {
     bool knows_users;       /* this machine can read the files that have the servers' users */
     struct texts users;     /* their names */
     bool only_open_kinds;   /* logins to the other kinds stay as they are for now */
-    struct texts obstacles; /* sentences; no step runs while there is one */
+    struct texts obstacles; /* sentences; no step runs while there is one, but see `needs_up` */
+    struct texts needs_up;  /* those of them that only `up` can remove, which let the passwords change */
     struct texts notices;
     struct texts fixed_names; /* the options that need a restart; the tag is 1 if only labels show one */
     struct texts downtime;    /* why those restarts need --force */
@@ -112,6 +116,8 @@ struct step *plan_add(struct apply *a, enum stage stage, bool (*run)(struct appl
 void words_add(struct texts *words, ...) __attribute__((sentinel));
 /* Adds a sentence to `obstacles` or `notices`, unless it is there. */
 void plan_note(struct texts *list, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Notes an obstacle that only `up` can remove. */
+void plan_await_up(struct apply *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Appends "a, b and c". */
 void plan_print_list(const struct texts *items, struct buf *out);
 /* A step's `run` whose words are a command of torc-ctl. */

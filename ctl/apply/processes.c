@@ -152,7 +152,10 @@ static void note_silence(struct apply *a, const struct layout_process *p, struct
                   p->host);
     } else {
         a->has_silent_member |= p->state == LAYOUT_STAYS;
-        plan_note(&a->obstacles, "The %s %s does not answer (%s).", kind, address.text, a->link.why);
+        if (a->link.timed_out || process_is_recorded(a, &a->view.record, p, NULL))
+            plan_note(&a->obstacles, "The %s %s does not answer (%s).", kind, address.text, a->link.why);
+        else /* it has not been started, so it misses no change */
+            plan_await_up(a, "The %s %s does not answer (%s).", kind, address.text, a->link.why);
         plan_note(&a->machines_without_up, "%s", a->d->machines[p->machine].host);
     }
 }

@@ -137,10 +137,11 @@ static void compare_sentinel(struct apply *a, const struct layout_process *p) {
     if (wanted.error.len)
         plan_note(&a->obstacles, "%sMend that ACL file.", buf_cstr(&wanted.error));
     else if (wanted.path.len && fetch_users(a, p, &actual) && !are_same(&wanted.users, &actual))
-        plan_note(&a->obstacles,
-                  "The sentinel %s has other users than %s. To load that file, run 'torc-ctl down', and then "
-                  "'torc-ctl up'.",
-                  ADDRESS_OF(p).text, buf_cstr(&wanted.path));
+        plan_await_up(
+            a,
+            "The sentinel %s has other users than %s. To load that file, run 'torc-ctl down', and then "
+            "'torc-ctl up'.",
+            ADDRESS_OF(p).text, buf_cstr(&wanted.path));
     users_clear(&actual);
     file_users_deinit(&wanted);
 }

@@ -65,9 +65,9 @@ void disk_follow_limit(struct disk_owner *o) {
     struct memory_budget *b = ks->budget;
     struct disk *d = o->disk;
     int64_t limit = disk_memory_limit(o);
-    b->spill_limit = is_on_way_down(o, limit)
-                         ? num_clamp(budget_used(b) + disk_margin_of(limit), limit, MAX(b->spill_limit, limit))
-                         : limit;
+    b->spill_limit = is_on_way_down(o, limit) ? num_clamp(budget_used(b) + disk_margin_of(limit), limit,
+                                                          MAX(b->spill_limit, limit))
+                                              : limit;
     size_t keys = keyspace_count(ks) + (ks->shadow ? shadow_count(ks->shadow) : 0);
     d->newcomers_max = MIN((size_t)limit / MEMORY_PER_NEWCOMER, keys + UINT16_MAX);
     copies_set_size(&d->copies, MIN((uint64_t)limit, (uint64_t)ks->account->used * 2));
