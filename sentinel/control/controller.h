@@ -112,6 +112,8 @@ struct controller_answer controller_member_observed(struct controller *c, const 
                                                     const struct observed_state *observed, int64_t now_us);
 /* Sets a Torc server's replica-priority, which comes from INFO. This does not count as a sign of life. */
 void controller_set_priority(struct controller *c, const char *member_id, unsigned priority);
+/* While this sentinel is still connecting to a primary, its silence is no reason to vote for a failover. */
+void controller_set_connecting(struct controller *c, const char *member_id, bool is_connecting);
 /* The connection to a member was refused or reset. That marks it down at once, without waiting for
  * down-after-milliseconds. */
 void controller_member_lost(struct controller *c, const char *member_id, int64_t now_us);

@@ -314,12 +314,13 @@ void watch_vote(struct controller *c, struct watched_group *w, const char *from,
 static void vote(struct controller *c, struct watched_group *w) {
     int own = controller_own_index(c);
     const struct watched_member *p = watch_primary(c, w);
-    uint64_t epoch = p->down ? watch_record_group(c, w)->epoch : UINT64_MAX;
-    if (own < 0 || (w->votes[own] == epoch && (!p->down || c->now_us < w->voted_us + VOTE_REPEAT_US))) return;
+    bool is_down = p->down && !p->is_connecting;
+    uint64_t epoch = is_down ? watch_record_group(c, w)->epoch : UINT64_MAX;
+    if (own < 0 || (w->votes[own] == epoch && (!is_down || c->now_us < w->voted_us + VOTE_REPEAT_US))) return;
     struct buf line = {0};
     w->votes[own] = epoch;
     w->voted_us = c->now_us;
-    buf_printf(&line, "down %s %llu", w->name, p->down ? (unsigned long long)epoch : 0);
+    buf_printf(&line, "down %s %llu", w->name, is_down ? (unsigned long long)epoch : 0);
     controller_broadcast_line(c, buf_cstr(&line));
     buf_deinit(&line);
     update_odown(c, w);
@@ -641,6 +642,11 @@ void controller_set_priority(struct controller *c, const char *member_id, unsign
     if (c->groups[m->group].failover)
         failover_member_priority(c->groups[m->group].failover, member_id, priority);
     coordinator_note_due(c, &c->groups[m->group]);
+}
+
+void controller_set_connecting(struct controller *c, const char *member_id, bool is_connecting) {
+    struct watched_member *m = map_get(&c->members, slice_of(member_id));
+    if (m) m->is_connecting = is_connecting;
 }
 
 void controller_member_lost(struct controller *c, const char *member_id, int64_t now_us) {

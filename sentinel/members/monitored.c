@@ -135,6 +135,7 @@ static void request_zone(struct server *s) {
 void monitored_tick(struct monitored *mon) {
     LIST_EACH(struct server, s, &mon->servers, link) {
         server_tick(s);
+        controller_set_connecting(mon->controller, s->id, server_awaits_first_beat(s));
         if (!s->zone_is_reported && server_is_member(s)) request_zone(s);
         discovery_tick(mon, s);
         if (s->handover_until_us) retry_handover(mon, s);

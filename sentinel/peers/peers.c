@@ -231,7 +231,7 @@ static void tick_peer(struct peers *ps, struct peer *p, int64_t now_us) {
         mem_free_sized(p, sizeof(*p));
         return;
     }
-    bool hangs = !resp_client_is_up(&p->conn) &&
+    bool hangs = !resp_client_is_up(&p->conn) && !connection_is_in_handshake(&p->conn) &&
                  now_us - p->connect_us > CONNECT_MS * 1000 + CONNECT_ROUND_TRIPS * p->peers->round_trip_us;
     bool silent = p->asked_us && now_us - p->asked_us > 2 * SILENT_MS * 1000;
     bool rejects_us =

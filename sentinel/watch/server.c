@@ -22,6 +22,7 @@
 /* Reconnect after this long without a heartbeat: the server's host may have dropped the connection
  * silently. */
 #define SILENT_MS           3000
+#define FIRST_BEAT_MS       10000 /* for two connections and their handshakes */
 #define LOGIN_TEST_MS       1000
 #define PROBE_MS            10000
 #define FAST_INFO_PERIOD_MS 1000
@@ -298,7 +299,7 @@ static void commands_up(void *owner) {
     struct server *s = server_of(owner);
     char name[64];
     s->refused = s->identified = s->login_is_stale = false;
-    s->probed_us = s->login_tested_us = now_of(s);
+    s->connect_us = s->probed_us = s->login_tested_us = now_of(s);
     s->shared = (struct shared_copy){0};
     s->asked_us = s->timed_ping_us = 0;
     snprintf(name, sizeof(name), "sentinel-%.8s-cmd", s->watch->id);
@@ -319,6 +320,7 @@ static void commands_down(void *owner, const char *why, int error) {
     struct server *s = server_of(owner);
     s->refused = error == ECONNREFUSED;
     if (s->refused) s->ping_error[0] = s->guard_error[0] = '\0';
+    if (s->refused) s->first_beat_due_us = 0;
     if (s->ok_us && s->connect_us) log_debug(s->watch->log, "%s:%u: %s", s->host, s->port, why);
     if (error == ECONNRESET || error == 0) reconnect_at_once(s);
     if (s->refused) s->watch->ops->refused(s);
@@ -382,6 +384,7 @@ static void handle_beat(struct server *s, const struct slice *words) {
              (int)(run.len < SENTINEL_ID_LEN ? run.len : SENTINEL_ID_LEN), run.ptr);
     s->beat_us = s->ok_us = s->reply_us = now_of(s);
     note_disk_wait(s);
+    s->first_beat_due_us = s->beat_us;
     s->watch->ops->beats(s);
 }
 
@@ -482,7 +485,7 @@ static void open_commands(struct server *s) {
 /* Closes a command connection that hangs. The server may have come back under the same name at another
  * address. */
 static void close_if_unresponsive(struct server *s) {
-    if (resp_client_is_idle(&s->commands)) return;
+    if (resp_client_is_idle(&s->commands) || connection_is_in_handshake(&s->commands)) return;
     int64_t timeout_ms =
         settings_down_after_ms(s->group) / 2 > CONNECT_MS ? settings_down_after_ms(s->group) / 2 : CONNECT_MS;
     timeout_ms += CONNECT_ROUND_TRIPS * s->watch->round_trip_us / 1000;
@@ -499,7 +502,17 @@ static void close_if_unresponsive(struct server *s) {
 static void close_if_beats_stopped(struct server *s) {
     const struct resp_client *c = &s->beats;
     int64_t since_us = resp_client_is_up(c) ? c->heard_us : c->began_us;
-    if (!resp_client_is_idle(c) && io_now_us(c->io) - since_us > SILENT_MS * 1000) close_secondaries(s);
+    if (resp_client_is_idle(c) || connection_is_in_handshake(c)) return;
+    if (io_now_us(c->io) - since_us > SILENT_MS * 1000) close_secondaries(s);
+}
+
+static bool has_accepted(const struct server *s) {
+    return server_is_member(s) &&
+           (resp_client_is_up(&s->commands) || connection_is_in_handshake(&s->commands));
+}
+
+bool server_awaits_first_beat(const struct server *s) {
+    return s->kind != SERVER_REDIS && has_accepted(s) && now_of(s) < s->first_beat_due_us;
 }
 
 void server_tick(struct server *s) {
@@ -507,6 +520,7 @@ void server_tick(struct server *s) {
         if (s->commands.count == 0 || ms_since(s, s->asked_us) > CONNECT_MS) resp_client_close(&s->commands);
         return;
     }
+    if (s->first_beat_due_us == 0 && has_accepted(s)) s->first_beat_due_us = now_of(s) + FIRST_BEAT_MS * 1000;
     close_if_beats_stopped(s);
     close_if_unresponsive(s);
     if (resp_client_is_idle(&s->commands) && ms_since(s, s->connect_us) >= RETRY_MS) open_commands(s);
@@ -568,6 +582,7 @@ void server_move(struct server *s, const char *host, uint16_t port) {
     snprintf(s->host, sizeof(s->host), "%s", host);
     s->port = port;
     s->refused = false;
+    s->first_beat_due_us = 0;
     server_reconnect(s);
 }
 

@@ -116,7 +116,7 @@ struct server {
     int64_t misconf_us; /* start of the current run of MISCONF replies */
     int64_t loading_us; /* start of the current run of LOADING replies */
     int64_t since_us;   /* when monitoring began */
-    int64_t connect_us; /* last connection attempt */
+    int64_t connect_us; /* last connection attempt, or its success */
     bool disk_fails;    /* it has answered MISCONF for down-after-milliseconds */
     bool refused;       /* the last connection attempt was refused */
 
@@ -143,6 +143,7 @@ struct server {
 
     struct beat beat; /* the latest heartbeat; valid while beat_us is not 0 */
     int64_t beat_us;
+    int64_t first_beat_due_us; /* of the process that has accepted a connection; 0: none has */
 };
 
 struct server *server_create(struct watch *w, struct group_settings *group, const char *host, uint16_t port);
@@ -167,6 +168,9 @@ static inline bool server_is_up(const struct server *s) {
 static inline bool server_is_member(const struct server *s) {
     return s->id[0] && (s->reported_id[0] == '\0' || strcmp(s->reported_id, s->id) == 0);
 }
+/* Whether a member runs, and this sentinel is still connecting to it for the first time since either started.
+ */
+bool server_awaits_first_beat(const struct server *s);
 /* Whether the server is known to belong to another deployment than this one. */
 static inline bool server_is_foreign(const struct server *s, uint64_t deployment) {
     return deployment && s->reported_deployment && s->reported_deployment != deployment;

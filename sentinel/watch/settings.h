@@ -19,6 +19,12 @@
 #define CONNECT_ROUND_TRIPS 5 /* for TCP, TLS, the login and a first reply */
 #define SENTINEL_ID_LEN     40
 
+/* Whether the peer has accepted the connection, and the TLS handshake is under way. On a busy machine that
+ * can take seconds, and a new attempt would take as long. The handshake has a deadline of its own. */
+static inline bool connection_is_in_handshake(const struct resp_client *c) {
+    return c->state == RESP_CLIENT_CONNECTING && io_stream_is_tls(&c->stream) && c->stream.fd >= 0;
+}
+
 /* A command that has another name on the group's servers (rename-command). */
 struct renamed_command {
     struct renamed_command *next;

@@ -200,16 +200,8 @@ def check_writes(step):
     load.written_off |= missing | halves
 
 
-def follows_a_failover(path):
-    """Whether the file's server was replaced as the primary while it ran, as happens in a start on a busy machine."""
-    log = path.parent.with_suffix(".log")
-    before, found, _ = (log.read_text(errors="replace") if log.exists() else "").partition(path.name)
-    return found and "MASTER MODE enabled" in before.rpartition("Server started")[2]
-
-
 def files_set_aside(world):
-    return {(machine.home.name, path.name) for machine in world.machines for path in machine.folder.glob("*/discarded-*.rdb")
-            if not follows_a_failover(path)}
+    return {(machine.home.name, path.name) for machine in world.machines for path in machine.folder.glob("*/discarded-*.rdb")}
 
 
 def check_orderly(step):
