@@ -185,7 +185,7 @@ bool up_report(const struct up_report *r) {
     bool is_ready = is_compared && !has_differences(&a) && a.obstacles.count == 0;
     if (is_ready && !is_late) capacity_warn_of_unlike_machines(r->machine, &a.layout);
     bool waits = !is_ready && r->may_wait && !is_late && (!is_compared || may_pass(&a));
-    is_ready &= !r->awaits_server;
+    is_ready &= !r->awaits_server && !r->lacks_record;
     bool is_empty = is_compared && a.obstacles.count == 0 && !a.has_keys;
     if (is_ready) loans_await(&a, r->deadline_us);
     bool is_data_sound =

@@ -1,7 +1,7 @@
-/* `up` waits, in this order, until every shard serves, this machine's servers are ready to take over, and its
- * proxy reaches every shard. It does not wait for what only an operator can change, such as full memory: the
- * report names that, in place of "Ready". Without --timeout, the limit counts from the servers' last
- * progress. */
+/* `up` waits, in this order, until every shard serves, this machine's servers are ready to take over, its
+ * proxy reaches every shard, and its sentinels have the current record. It does not wait for what only an
+ * operator can change, such as full memory: the report names that, in place of "Ready". Without --timeout,
+ * the limit counts from the servers' last progress. */
 #include "ctl/commands/up_wait.h"
 #include "common/base/num.h"
 #include "common/health/refusals.h"
@@ -14,6 +14,7 @@
 #define POLL_MS_MAX    2000
 #define OTHERS_WAIT_MS 10000 /* for other machines, unless the command stays in the foreground */
 #define SERVE_WAIT_MS  60000 /* for a deployment whose processes all answer */
+#define RECORD_WAIT_MS 20000 /* for this machine's sentinels to get the current record */
 #define SETTLE_MS      5000  /* for problems to pass that do not keep clients out */
 
 static int64_t now_ms(const struct up *u) {
@@ -144,6 +145,24 @@ static struct own_servers look_at_servers(struct up *u) {
 
 /* --- the deployment --- */
 
+/* A sentinel that returns may have an earlier record, even with a majority after a takeover of its site.
+ * Later commands on this machine would act on that. */
+static const struct layout_process *find_outdated_sentinel(const struct up *u) {
+    const struct layout_process *outdated = NULL;
+    struct ctl_link link;
+    ctl_link_init_like(&link, &u->c->link);
+    LAYOUT_FOR(p, &u->layout) {
+        struct view v = {0};
+        if (p->kind == PROCESS_SENTINEL && p->state == LAYOUT_STAYS && machine_has(&u->machine, p) &&
+            ctl_link_reach(&link, ADDRESS_OF(p).text, REACH_MS) && view_fetch(&v, &link) &&
+            record_compare(&v.record, &u->found.view.record) < 0)
+            outdated = p;
+        view_deinit(&v);
+    }
+    ctl_link_deinit(&link);
+    return outdated;
+}
+
 /* A full shard serves reads, and waiting frees no memory. */
 static bool is_outage(const struct finding *f) {
     return f->kind == FINDING_NOT_SERVING && !refusals_says_full(f);
@@ -178,12 +197,19 @@ enum step up_await_service(struct up *u) {
     if (u->serving_since_us == 0) u->serving_since_us = io_now_us(u->c->link.io);
     bool may_wait = !u->is_last_step && now_ms(u) < u->serving_since_us / 1000 + SETTLE_MS;
     if (may_wait && (is_full || is_unready)) return STEP_WAITS;
+    const struct layout_process *outdated = find_outdated_sentinel(u);
+    if (outdated && !u->is_last_step && now_ms(u) < u->serving_since_us / 1000 + RECORD_WAIT_MS)
+        return STEP_WAITS;
     if (may_wait && u->c->deployment->replicas && findings_are_acute(&v->findings) &&
         u->found.missing.len == 0)
         return STEP_WAITS;
     if (is_unready)
         up_waits(u, STEP_WAITS, "The server %s %s. %s", own.other_at.text, own.other.text,
                  takeover_fix(own.other.obstacle));
+    if (outdated)
+        up_waits(u, STEP_WAITS,
+                 "The sentinel %s lacks the current record. See its log, and repeat this command.",
+                 ADDRESS_OF(outdated).text);
     struct up_report report = {.machine = &u->machine,
                                .view = v,
                                .proxy = own_proxy(u),
@@ -193,6 +219,7 @@ enum step up_await_service(struct up *u) {
                                .is_last_step = u->is_last_step,
                                .lacks_memory = is_full || own.other.obstacle == TAKEOVER_MEMORY,
                                .awaits_server = is_unready && own.other.obstacle != TAKEOVER_MEMORY,
+                               .lacks_record = outdated != NULL,
                                .deadline_us = u->deadline_us};
     return up_report(&report) ? STEP_DONE : STEP_WAITS;
 }

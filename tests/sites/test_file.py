@@ -186,9 +186,8 @@ def test_a_stale_file_undoes_neither_a_switch_nor_a_takeover(sandbox):
     assert "since a switch" not in assert_matches(deployment)
     deployment[1].ctl("down")
     deployment[0].ctl("takeover", "eu", "--yes")
-    deployment.up()
-    returned = ["%s:%d" % (deployment[1].host, deployment.settings["ports"]["sentinel"] + n) for n in range(3)]
-    wait_until(lambda: all("us (standby)" in deployment[1].ctl("-s", at, "status", check=False).stdout for at in returned),
-               "the returning sentinels have the new record")
+    assert "Ready" in deployment[1].up()
+    for port in range(deployment.settings["ports"]["sentinel"], deployment.settings["ports"]["sentinel"] + 3):
+        assert "standby us" in deployment[1].client(port, decode_responses=True).execute_command("SENTINEL", "RECORD")
     assert "since a switch or a takeover it is us" in deployment[1].ctl("apply", "--yes").stdout
     assert placement(deployment) == ["eu us"] and deployment[1].client().get("key") == b"kept"
