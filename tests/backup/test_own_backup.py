@@ -4,7 +4,9 @@ import itertools
 import pytest
 import redis
 
+from deployment.test_lending import infos
 from deployment.test_ready import start
+from lib import wait_until
 from lib.datasets import run_tool
 from lib.sessions import session
 
@@ -32,7 +34,7 @@ ROWS = {
     "full-disk-cache": ({"maxmemory": "8mb", "maxdisk": "32mb", **CACHE}, "%d", noise(3000)),
     "full-disk-compressed": ({"maxmemory": "8mb", "maxdisk": "32mb"}, "%d", page),
     "shards": (MACHINE, "%d", noise(8000)),
-    "shards-with-disk": ({**MACHINE, "maxdisk": "96mb", "options": CACHE}, "%d", noise(8000)),
+    "shards-with-disk": ({**MACHINE, "maxdisk": "96mb", "options": CACHE}, "%d", noise(60_000)),
     "borrower": (MACHINE, "{a}%d", noise(8000)),
     "borrower-with-disk": ({**MACHINE, "maxdisk": "128mb"}, "{a}%d", noise(100_000)),
 }
@@ -71,9 +73,7 @@ def test_what_was_accepted_is_restored(sandbox, rng, row):
     assert "Saved " in output and "more memory than its limit" not in output, output
     count = int(output.split("Saved ")[-1].split()[0])
     output = ctl("restore", folder)
-    assert "Restored %d keys" % count in output, output
-    keeps_reserve = settings.get("options") == CACHE  # shards that share their room evict a little before it is full
-    assert client.dbsize() >= (0.95 * count if keeps_reserve else count)
+    assert "Restored %d keys" % count in output and client.dbsize() == count, output
     if "shards" in settings:
         return
     client.flushall()
@@ -84,3 +84,21 @@ def test_what_was_accepted_is_restored(sandbox, rng, row):
         assert client.dbsize() == count
     else:
         assert "would need about" in output and client.keys() == [b"old"], output
+
+
+def test_a_restored_cache_evicts_for_its_reserve_only_after_a_write(sandbox, rng):
+    """One shard has nearly all keys, and they fill half of the reserve. The write is for the other shard."""
+    _, machine = start(sandbox, sentinels=1, **MACHINE)
+    client, folder = machine.client(), sandbox.folder / "backup"
+    fill(client, "{a}%d", lambda: rng.randbytes(8000))
+    client.delete(*("{a}%d" % number for number in range(50)))
+    count = client.dbsize()
+    machine.ctl("backup", folder)
+    client.flushall()
+    client.config_set("maxmemory-policy", "allkeys-lru")
+    machine.ctl("--yes", "restore", folder, "--data-only")
+    uptime = infos(machine)[0]["uptime_in_seconds"]
+    wait_until(lambda: infos(machine)[0]["uptime_in_seconds"] > uptime + 2, "the shards have had many ticks")
+    assert client.dbsize() == count
+    client.set("{b}", 1)
+    wait_until(lambda: client.dbsize() < count, "the large shard makes the reserve")

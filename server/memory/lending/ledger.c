@@ -144,6 +144,7 @@ static void find_donors(const struct ledger *l, int64_t now_us, struct ledger_to
         if (row->evictable > most) most = row->evictable;
         if (row->evictable < least) least = row->evictable;
     }
+    t->has_evictable = most > 0;
     ROWS_FOR(row, l) {
         if (!competes(row, now_us) || most - row->evictable > row->share / UNEVEN_PARTS ||
             row->evictable - least <= row->share / UNEVEN_PARTS)

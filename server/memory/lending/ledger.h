@@ -39,6 +39,7 @@ struct ledger_totals {
     int64_t primary_allotment; /* of its own group */
     bool can_borrow;           /* its own group and another one have all their servers in the ledger */
     bool has_unseen;           /* a server of this machine has no share */
+    bool has_evictable;        /* a primary could evict for the others */
     unsigned groups;           /* that may borrow */
     unsigned donors;           /* the primaries with the most evictable bytes, if another has clearly fewer */
     int64_t surplus;           /* what this server should give up as one of them; otherwise 0 */

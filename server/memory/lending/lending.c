@@ -74,6 +74,8 @@ struct lending {
     struct pool pools[RESOURCES];
     int64_t empty_bytes; /* what the server used before it had data */
     int64_t freed_us;    /* until then, the source of a move may still hold its keys */
+    bool is_restored;    /* from a restore or an import until the next write on any shard of the machine */
+    uint64_t restored_dirty;
 
     /* While the job is out, these belong to the helper. */
     struct io_job job;
@@ -117,7 +119,7 @@ static int64_t cap_bytes(const struct pool *p) {
 /* An estimate. Very large keys are left out: evicting one would free far more than another shard needs. */
 static int64_t evictable_bytes(const struct pool *p) {
     const struct keyspace *ks = p->lending->keyspace;
-    if (ks->conf.maxmemory_policy == EVICT_NONE || keyspace_imports(ks)) return 0;
+    if (ks->conf.maxmemory_policy == EVICT_NONE || keyspace_imports(ks) || p->lending->is_restored) return 0;
     int64_t bytes = is_memory(p) ? p->is.used - p->lending->empty_bytes : p->is.needed, keys = 0,
             evictable = 0;
     for (int i = 0; i < ks->databases_end; i++) {
@@ -339,15 +341,31 @@ static bool has_changed(const struct pool *p) {
             MAX(llabs(now.used - p->is.used), llabs(now.needed - p->is.needed)) > allotment_step(now.share));
 }
 
+/* Restored keys may fill the reserve, which only writes need. So a restored shard shows nothing evictable,
+ * until it is written to or sees that another one has been. Returns whether that state has changed. */
+static bool follow_restore(struct lending *l) {
+    bool was_restored = l->is_restored;
+    if (keyspace_imports(l->keyspace)) {
+        l->is_restored = true;
+        l->restored_dirty = l->keyspace->dirty;
+    } else if (was_restored) {
+        l->is_restored = l->keyspace->dirty == l->restored_dirty;
+        POOLS_FOR(p, l) {
+            l->is_restored &= !p->totals.has_evictable;
+        }
+    }
+    return l->is_restored != was_restored;
+}
+
 static void follow_changes(void *self, struct loop *loop) {
     struct lending *l = self;
     if (l->board < 0) return;
-    bool has_new_record = l->record_version != l->guard->record.version;
+    bool has_new_record = l->record_version != l->guard->record.version, is_due = follow_restore(l);
     POOLS_FOR(p, l) {
         unsigned rows = p->ledger.count;
         if (has_new_record) follow_record(p);
         if (p->ledger.count != rows) p->settled_us = io_now_us(l->io) + SETTLE_US;
-        if (has_new_record || p->is_starting || has_changed(p)) update_and_evict(p);
+        if (has_new_record || is_due || p->is_starting || has_changed(p)) update_and_evict(p);
     }
 }
 
@@ -356,7 +374,7 @@ static bool needs_ticks(void *self) {
     struct lending *l = self;
     POOLS_FOR(p, l) {
         bool donates = p->totals.surplus && p->totals.room - p->is.used < p->totals.lendable / 2;
-        if (*p->lent && (l->budget->file.share || p->awaits_room || donates)) return true;
+        if (*p->lent && (l->budget->file.share || p->awaits_room || donates || l->is_restored)) return true;
     }
     return false;
 }
