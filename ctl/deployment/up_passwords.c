@@ -99,8 +99,10 @@ static bool may_change(struct machine *m, const struct change *change, const str
         return ctl_error(
             m->ctl, "%s still runs with an earlier password. Run 'torc-ctl down', and then 'torc-ctl up'",
             change->local.name);
-    /* Running processes without a password send none. */
-    bool gets_first = change->was_open && !change->is_running && kind != PROCESS_PROXY &&
+    /* Running processes without a password send none. A new sentinel would begin to join, and then block
+     * every change of the record. */
+    bool is_new_sentinel = kind == PROCESS_SENTINEL && !change->exists;
+    bool gets_first = (change->was_open || is_new_sentinel) && !change->is_running && kind != PROCESS_PROXY &&
                       m->deployment->passwords[kind].count;
     return !(gets_first && found->view.record.group_count && accepts(m, found->sentinel.text, NULL, NULL)) ||
            fail_mismatch(m);
