@@ -5,6 +5,7 @@ import contextlib
 import copy
 import functools
 import itertools
+import os
 import random
 import shutil
 import signal
@@ -518,6 +519,8 @@ def lose_folder_while_running(step):
 def down_with_full_disk(step):
     filler = step.machine.disk / "filler"
     with contextlib.suppress(OSError), open(filler, "wb", buffering=0) as file:
+        os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(step.machine.disk).free - (1 << 20))
+        file.seek(0, os.SEEK_END)
         while file.write(bytes(1 << 20)):
             pass
     step.machine.ctl("down", interrupt_after_s=8)

@@ -53,7 +53,7 @@ CONDITIONS = {
     "uneven": Condition("^restart|edit-memory", divide_unevenly, lambda sequence: sequence.shape == "three-machines"),
     # The excluded actions need free memory, and rightly refuse without it.
     "full-cache": Condition("^restart|memory", make_cache, lambda sequence: not sequence.is_cold,
-                            "edit-copies|remove-shard|^move|^pin|rebalance|restore|import"),
+                            "edit-copies|remove-shard|^move|^pin|rebalance|restore|import|slow-disks|fills-up|history"),
     "slow-loads": Condition("restart-each", with_delay("key-load-delay", LOAD_S), has_few_keys),
     "slow-syncs": Condition("replace-machine|lose-(servers|machines)|edit-copies", with_delay("rdb-key-save-delay", SAVE_S), has_few_keys),
     "lagging-replicas": Condition("restart-each", suits=has_several_machines),

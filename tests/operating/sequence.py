@@ -11,13 +11,14 @@ import redis
 
 from lib import Sandbox, succeeds, wait_until
 
-from . import promises
+from . import disks, promises  # pylint: disable=unused-import
 from .actions import ACTIONS, PowerCut, Step, cut_power, fill_cache
 from .conditions import CONDITIONS
 from .load import KEYS, Load
 from .world import World
 
-WEIGHTS = {"stop": 3, "edit": 6, "mistake": 2, "address": 2, "crash": 2, "outage": 1, "fault": 3, "site": 5, "command": 3, "transfer": 1}
+WEIGHTS = {"stop": 3, "edit": 6, "mistake": 2, "address": 2, "crash": 2, "outage": 1, "fault": 3, "site": 5, "command": 3, "transfer": 1,
+           "disk": 2}
 LENGTH = 3
 # Two sites cost as much CPU time as five plain deployments, so they are the rarest shape. The second row is cold.
 SHAPE_OF_SEED = ("plain", "three-machines", "two-sites", "one-machine", "three-machines", "plain",
@@ -45,6 +46,10 @@ class Sequence:
     @property
     def is_cold(self):
         return self.seed // 6 % 2 == 1
+
+    @property
+    def disk_steps(self):
+        return [step for step in self.steps if ACTIONS[step.split("/")[0]][1] == "disk"]
 
     def suits(self, name):
         return (self.shape in ACTIONS[name][2] and (self.is_cold or "maxdisk" not in name) and

@@ -16,7 +16,7 @@ import time
 import redis
 import yaml
 
-from lib import TIMEOUT_S, Certificates, Network, Sites, wait_until
+from lib import TIMEOUT_S, Certificates, Disks, Network, Sites, wait_until
 from lib.file_deployment import running_in
 from lib.network import CLONE_NEWNET, run, system_call
 from lib.record import Record
@@ -25,6 +25,7 @@ SHAPES = {"plain": ["eu"], "one-machine": ["eu"], "three-machines": ["eu"] * 3, 
 SEVERAL = ("three-machines", "two-sites")
 PROXY_PORT = 6379
 DISK_MB, LARGE_DISK_MB = 64, 256  # of a machine; in a cold world each write takes a block of its own
+REAL_DISK_MB = 2048
 LAG_S = 6
 SOCKET_BUFFER_BYTES = 65536  # where replicas lag, so that a small burst of writes does not fit into the kernel's buffers
 UP = ("up", "--detach", "--timeout", 15)
@@ -52,7 +53,11 @@ class Machine:
         self.disk = self.home / "disk"
         self.folder = self.disk / "torc"
         self.disk.mkdir(parents=True)
-        run("mount", "-t", "tmpfs", "-o", "size=%dm" % world.disk_mb, "tmpfs", self.disk)
+        if world.disks:
+            self.device = world.disks.mount(self.disk, REAL_DISK_MB)
+        else:
+            run("mount", "-t", "tmpfs", "-o", "size=%dm" % world.disk_mb, "tmpfs", self.disk)
+            world.sandbox.on_close(run, "umount", "--lazy", self.disk)
         world.sandbox.on_close(self.close)
         if world.has("lagging-replicas"):
             with self.entered():
@@ -150,7 +155,6 @@ class Machine:
     def close(self):
         self.crash()
         shutil.copytree(self.disk, self.home / "last-state", ignore=shutil.ignore_patterns("filler", "*.sock"))
-        run("umount", "--lazy", self.disk)
 
 
 @functools.cache
@@ -172,6 +176,7 @@ class World:
         self.keeps_going, self.breaches = keeps_going, []
         self.disk_mb = LARGE_DISK_MB if self.is_cold or self.has("full-cache") else DISK_MB
         self.network = Network(sandbox)
+        self.disks = Disks(sandbox) if sequence.disk_steps else None
         self.sites = Sites(self.network) if shape == "two-sites" else None
         if self.sites:
             self.sites.shape(round_trip_ms=60 if sequence.seed % 5 == 0 else 6)
