@@ -24,8 +24,7 @@ from lib.record import Record
 SHAPES = {"plain": ["eu"], "one-machine": ["eu"], "three-machines": ["eu"] * 3, "two-sites": ["eu", "eu", "us", "us"]}
 SEVERAL = ("three-machines", "two-sites")
 PROXY_PORT = 6379
-DISK_MB, LARGE_DISK_MB = 64, 256  # of a machine; in a cold world each write takes a block of its own
-REAL_DISK_MB = 2048
+TMPFS_MB, REAL_DISK_MB = 1024, 2048  # of a machine; `check` wants room for the append-only files of up to nine servers
 LAG_S = 6
 SOCKET_BUFFER_BYTES = 65536  # where replicas lag, so that a small burst of writes does not fit into the kernel's buffers
 UP = ("up", "--detach", "--timeout", 15)
@@ -56,7 +55,7 @@ class Machine:
         if world.disks:
             self.device = world.disks.mount(self.disk, REAL_DISK_MB)
         else:
-            run("mount", "-t", "tmpfs", "-o", "size=%dm" % world.disk_mb, "tmpfs", self.disk)
+            run("mount", "-t", "tmpfs", "-o", "size=%dm" % TMPFS_MB, "tmpfs", self.disk)
             world.sandbox.on_close(run, "umount", "--lazy", self.disk)
         world.sandbox.on_close(self.close)
         if world.has("lagging-replicas"):
@@ -174,7 +173,6 @@ class World:
         self.sandbox, self.shape, self.began_s = sandbox, shape, time.monotonic()
         self.conditions, self.is_cold = sequence.conditions, sequence.is_cold
         self.keeps_going, self.breaches = keeps_going, []
-        self.disk_mb = LARGE_DISK_MB if self.is_cold or self.has("full-cache") else DISK_MB
         self.network = Network(sandbox)
         self.disks = Disks(sandbox) if sequence.disk_steps else None
         self.sites = Sites(self.network) if shape == "two-sites" else None
