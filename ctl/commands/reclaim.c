@@ -53,7 +53,7 @@ static bool await_end(struct ctl *c, struct server *s) {
         if (!has_status(s, "running")) break;
         if (ctl_wait_tells(&w)) ctl_say(c, "Waiting for %s to write its files.\n", s->at.text);
     }
-    if (has_status(s, "ok")) ctl_say(c, "%s has written its files anew.\n", s->at.text);
+    if (has_status(s, "ok")) ctl_say(c, "%s has reclaimed its space.\n", s->at.text);
     return true;
 }
 
@@ -63,8 +63,8 @@ static bool run_round(struct ctl *c, struct server *first, bool is_forced) {
         if (has_status(s, "ok")) continue;
         const char *force = is_forced && has_status(s, "failed") ? "FORCE" : NULL;
         if (!ctl_is_ok(&s->link, ctl_command(&s->link, "BGSAVE", "RECLAIM", force, NULL)))
-            return ctl_error(c, "%s does not begin (%s). It needs a release after 0.5.0", s->at.text,
-                             s->link.why);
+            return ctl_error(c, "%s does not begin: %s%s", s->at.text, s->link.why,
+                             strstr(s->link.why, "syntax") ? ". It needs a release after 0.5.0" : "");
     }
     SERVERS_FOR(s, first) {
         if (!has_status(s, "ok") && !await_end(c, s)) return false;

@@ -822,3 +822,14 @@ def test_multi_whose_sort_meets_a_damaged_value_is_undone(sandbox):
     with pytest.raises(redis.exceptions.ExecAbortError, match="IOERR"):
         client.pipeline().rpush("queue", name(3)).sort("queue", alpha=True, get="*").execute()
     assert not client.exists("queue")
+
+
+def test_reclaiming_by_force_keeps_the_only_copy_of_a_damaged_value(sandbox):
+    server = sandbox.server(*ALL_COLD, "--appendonly", "yes")
+    fill(server)
+    damage(server, name(0))
+    assert_unreadable(server, name(0))
+    with pytest.raises(ReplyError, match="VERIFY DAMAGED"):
+        server.connect().run("BGSAVE", "RECLAIM", "FORCE")
+    server.restart()
+    assert server.client().get(name(0)) == value(0)

@@ -8,6 +8,7 @@
  * FORCE keeps the manifest. So after a crash the server refuses to start, and does not start empty. */
 #include "server/persist/space/reclaim.h"
 #include "common/base/mem.h"
+#include "server/keyspace/disk/damage.h"
 #include "server/persist/aof/aof_int.h"
 #include "server/persist/persist.h"
 #include <errno.h>
@@ -150,6 +151,12 @@ static void cmd_reclaim(void *self, struct call *call) {
     bool is_forced = call->argc == 3 && slice_is(call->argv[2], "force");
     if (call->argc > 2 && !is_forced) {
         resp_error(call->reply, ERR_SYNTAX);
+        return;
+    }
+    if (is_forced && damage_exists(call->keyspace)) {
+        resp_error(call->reply,
+                   "ERR Only the files have the values of the keys of VERIFY DAMAGED, and no new "
+                   "file could be written. Repair or delete those keys first");
         return;
     }
     if (r->stage != RECLAIM_IDLE) {
