@@ -6,6 +6,7 @@
 #include "ctl/deployment/existence.h"
 #include "ctl/deployment/retire.h"
 #include "ctl/deployment/stored_passwords.h"
+#include <errno.h>
 
 #define HOW_TO_CHANGE                                                                                        \
     "Copy the current password files to all machines. If that does not help, run 'torc-ctl down', and then " \
@@ -124,6 +125,12 @@ static bool runs_here(struct apply *a, const struct layout_process *p) {
     return a->machine.runner->is_running(&a->machine, &local);
 }
 
+/* No record lists a proxy. It may run behind a broken network, unless its machine refuses the connection. */
+static bool may_run(const struct apply *a, const struct layout_process *p) {
+    if (p->kind != PROCESS_PROXY) return process_is_recorded(a, &a->view.record, p, NULL);
+    return !strstr(a->link.why, strerror(ECONNREFUSED));
+}
+
 static void note_silence(struct apply *a, const struct layout_process *p, struct texts *to_start) {
     const char *kind = process_kind_name(p->kind);
     struct address address = ADDRESS_OF(p);
@@ -152,9 +159,9 @@ static void note_silence(struct apply *a, const struct layout_process *p, struct
                   p->host);
     } else {
         a->has_silent_member |= p->state == LAYOUT_STAYS;
-        if (a->link.timed_out || process_is_recorded(a, &a->view.record, p, NULL))
+        if (a->link.timed_out || may_run(a, p))
             plan_note(&a->obstacles, "The %s %s does not answer (%s).", kind, address.text, a->link.why);
-        else /* it has not been started, so it misses no change */
+        else /* it does not run, so it misses no change */
             plan_await_up(a, "The %s %s does not answer (%s).", kind, address.text, a->link.why);
         plan_note(&a->machines_without_up, "%s", a->d->machines[p->machine].host);
     }
