@@ -523,14 +523,17 @@ static bool is_behind(const struct record_group *g, const struct observed_state 
            s->epoch < g->epoch;
 }
 
-static bool disk_hangs(const struct watched_member *m) {
-    return m->observed.disk_wait_ms >= DISK_HANGS_MS;
+/* A longer down-after-milliseconds also covers the stalls of a disk, unless a failover waits for it. */
+static bool disk_hangs(const struct watched_group *w, const struct watched_member *m) {
+    return m->observed.disk_wait_ms >= DISK_HANGS_MS &&
+           (w->failover || m->observed.disk_wait_ms >= w->down_after_us / 1000);
 }
 
 /* Disks that stall together, or are all slow, have similar waits, so the primary stays. But its wait for a
  * disk that hangs only grows, until any replica that works has the better disk. */
-static bool has_better_disk(const struct watched_member *m, const struct watched_member *p) {
-    return !disk_hangs(p) || 2 * m->observed.recent_disk_wait_ms < p->observed.disk_wait_ms;
+static bool has_better_disk(const struct watched_group *w, const struct watched_member *m,
+                            const struct watched_member *p) {
+    return !disk_hangs(w, p) || 2 * m->observed.recent_disk_wait_ms < p->observed.disk_wait_ms;
 }
 
 /* Whether a primary that still sends heartbeats must be treated as down because it takes no writes. If
@@ -539,13 +542,13 @@ static bool is_unusable(const struct controller *c, const struct watched_group *
                         const struct watched_member *p) {
     if (lost_its_disk(c, w, p)) return true;
     bool stays_behind = p->behind_us && c->now_us - p->behind_us >= BEHIND_US;
-    if (!p->observed.disk_fails && !disk_hangs(p) && !stays_behind) return false;
+    if (!p->observed.disk_fails && !disk_hangs(w, p) && !stays_behind) return false;
     unsigned able = 0;
     for (unsigned i = 0; i < w->member_count; i++) {
         const struct watched_member *m = w->members[i];
         bool follows =
             m->observed.state == MEMBER_FOLLOWING || (p->behind_us && m->observed.state == MEMBER_JOINING);
-        able += m != p && !m->down && m->observed.priority && follows && has_better_disk(m, p) &&
+        able += m != p && !m->down && m->observed.priority && follows && has_better_disk(w, m, p) &&
                 !watch_record_group(c, w)->members[i].standby;
     }
     return able && able >= record_fence_quorum(watch_record_group(c, w));
@@ -623,7 +626,7 @@ struct controller_answer controller_member_observed(struct controller *c, const 
         m->behind_us = 0;
     else if (m->behind_us == 0)
         m->behind_us = now_us;
-    bool lost = observed->unhealthy || (m == watch_primary(c, w) ? is_unusable(c, w, m) : disk_hangs(m));
+    bool lost = observed->unhealthy || (m == watch_primary(c, w) ? is_unusable(c, w, m) : disk_hangs(w, m));
     set_down(c, m, lost);
     if (lost && lost_its_disk(c, w, m)) tell_failover_down(c, w, m); /* it may have been down already */
     if (w->failover && !lost) failover_member_observed(w->failover, m->id, &m->observed, now_us);

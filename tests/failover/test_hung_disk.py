@@ -216,6 +216,18 @@ def test_the_last_release_takes_over(sandbox, disks, latest_release):
     counters.assert_nothing_lost()
 
 
+def test_a_long_down_after_rides_out_a_stall(sandbox, disks):
+    deployment, (disk,) = start(sandbox, disks, [0])
+    deployment.set_down_after(60000)
+    primary = deployment.primary()
+    with Counters(deployment) as counters:
+        disk.hang()
+        wait_until(lambda: wait_ms(primary) > HANGS_MS + 3000, "the disk has hung for long enough to be replaced")
+        disk.release()
+        counters.wait_for_progress()
+    assert deployment.primary() is primary
+
+
 def test_down_moves_the_role_and_names_the_disk(sandbox, disks):
     d = FileDeployment(sandbox, shards=1, replicas=2, down_after_milliseconds=10000)
     disk = disks.mount(d[0].folder, 32)
