@@ -349,7 +349,8 @@ static bool follow_restore(struct lending *l) {
         l->is_restored = true;
         l->restored_dirty = l->keyspace->dirty;
     } else if (was_restored) {
-        l->is_restored = l->keyspace->dirty == l->restored_dirty;
+        l->is_restored = l->keyspace->dirty <= l->restored_dirty; /* a snapshot lowers it */
+        l->restored_dirty = l->keyspace->dirty;
         POOLS_FOR(p, l) {
             l->is_restored &= !p->totals.has_evictable;
         }
