@@ -3,6 +3,7 @@
 #include "proxy/handover.h"
 #include "common/base/buf.h"
 #include "common/base/mem.h"
+#include "common/service/log_writer.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -113,6 +114,7 @@ pid_t handover_start(struct io *io, struct logger *log, const char *program, cha
             fcntl(listeners[i]->fd, F_SETFD, 0);
         if (first_pipe[1] >= 0) fcntl(first_pipe[1], F_SETFD, 0);
         io_signals_restore(io);
+        log_writer_flush();
         execv(program, argv);
         _exit(127);
     }

@@ -5,6 +5,7 @@
 #include "common/base/version.h"
 #include "common/conf/conf_describe.h"
 #include "common/service/halt.h"
+#include "common/service/log_writer.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"
 #include "common/service/restart_check.h"
@@ -175,6 +176,7 @@ int main(int argc, char **argv) {
     if (!halt_allows_start(conf_file(s->conf))) _exit(HALT_EXIT_CODE);
     supervisor_start(&s->options.supervisor, &s->log, "/var/run/redis.pid", false);
     int code = run(s, &setup, argc > 1);
+    log_writer_flush();
     if (leave_memory) _exit(halt_finish(code)); /* helpers may still be freeing: nothing waits for them */
     if (code == 0) server_destroy(&s);
     return halt_finish(code);

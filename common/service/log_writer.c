@@ -89,7 +89,7 @@ static void take_line(void *owner, enum log_level level, const char *line, size_
     pthread_mutex_unlock(&writer.lock);
 }
 
-static void flush_at_exit(void) {
+void log_writer_flush(void) {
     pthread_mutex_lock(&writer.lock);
     writer.is_late = false;
     await_drain(EXIT_WAIT_US);
@@ -109,7 +109,7 @@ void log_writer_start(struct logger *log) {
     pthread_condattr_destroy(&monotonic);
     if (io_thread_start(&writer.thread, run, NULL)) return;
     pthread_setname_np(writer.thread.handle, "log");
-    (void)atexit(flush_at_exit);
+    (void)atexit(log_writer_flush);
     __atomic_store_n(&log->sink, take_line, __ATOMIC_RELEASE);
 }
 

@@ -9,6 +9,8 @@
 
 /* For one logger of a process, after any fork into the background. A logger with a sink stays as it is. */
 void log_writer_start(struct logger *log);
+/* Before _exit or exec: waits a second at most for the queued lines. */
+void log_writer_flush(void);
 /* For a crash report, which may take no lock: callers write their lines themselves from now on. */
 void log_writer_bypass(void);
 

@@ -3,6 +3,7 @@
 #include "common/service/restart.h"
 #include "common/base/buf.h"
 #include "common/base/mem.h"
+#include "common/service/log_writer.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -147,6 +148,7 @@ void restart_run(struct logger *log) {
     int folder = open(".", O_PATH | O_CLOEXEC); /* the log's path may be relative */
     if (chdir(process.folder) != 0)
         log_notice(log, "The folder %s cannot be entered again: %s", process.folder, strerror(errno));
+    log_writer_flush();
     execv(program, process.argv);
     int error = errno;
     if (fchdir(folder) == 0) log_warning(log, "The restart failed: %s", strerror(error));
