@@ -104,7 +104,8 @@ static bool takes_data(const struct command_spec *spec) {
 /* `call` has caused the receipt, which may be that of an earlier read. */
 static __attribute__((noinline)) bool may_keep_long(struct exec *x, const struct call *call, size_t len) {
     if (len > RECEIPT_BYTES_MAX) return false;
-    return call->session->numbering->takes || (call->spec && takes_data(call->spec)) ||
+    bool replaces = call->spec && (call->spec->id == CMD_SET || call->spec->id == CMD_GETSET);
+    return replaces || call->session->numbering->takes || (call->spec && takes_data(call->spec)) ||
            receipt_table_allow(x->receipts, len);
 }
 

@@ -168,7 +168,6 @@ void exec_yield(struct exec *x) {
     const struct session *running = x->running;
     const struct call *current = x->current;
     int64_t now_ms = ks->now_ms, slept_ms = ks->slept_ms;
-    bool paused = ks->paused;
     exec_trial_forgo_undo(x); /* the request's bytes are consumed */
     numbered_before_yield(x);
     ks->paused = true; /* no key may expire under the script */
@@ -177,7 +176,7 @@ void exec_yield(struct exec *x) {
     fiber_yield(y->fiber);
     keyspace_set_now(ks, now_ms);
     ks->slept_ms = slept_ms;
-    ks->paused = paused;
+    exec_keep_still(x, x->still); /* recomputes `paused`, because the lease may have changed */
     x->running = running;
     x->current = current;
 }
