@@ -443,8 +443,7 @@ def test_wait_confirms_no_write_that_a_failover_may_have_lost(sandbox, acks, fau
     assert fault != "hang" or unconfirmed.read() == b"1"
     assert confirmed.run("WAIT", 1, 0) >= 1 and paused.run("WAIT", 1, 0) >= 1
     if is_doubtful:
-        with pytest.raises(ReplyError, match="^UNCONFIRMED"):
-            unconfirmed.run("WAIT", 1, 0)
+        assert unconfirmed.run("WAIT", 1, 0) == 0
     assert unconfirmed.run("WAIT", 1, 0) >= 1
 
 

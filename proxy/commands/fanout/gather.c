@@ -452,14 +452,14 @@ static bool waited(struct gather *g) {
     if (c == NULL) return true;
     gather_end_wait(c);
     struct buf *reply = &g->whole->reply;
-    if (c->may_have_lost_write)
-        buf_append_str(
-            reply,
-            "-UNCONFIRMED A primary has failed after writes of this connection, which may be lost\r\n");
-    else
-        gather_merge(g, reply);
-    if (c->may_have_lost_write || (reply->ptr[0] != '-' && !slice_eq(buf_slice(reply), SLICE(":0\r\n"))))
-        c->unwaited_serial = 0;
+    const char *none = g->whole->spec->id == CMD_WAIT ? ":0\r\n" : "*2\r\n:0\r\n:0\r\n";
+    gather_merge(g, reply);
+    if (reply->ptr[0] == '-') return true;
+    if (c->may_have_lost_write || !slice_eq(buf_slice(reply), slice_of(none))) c->unwaited_serial = 0;
+    if (c->may_have_lost_write) {
+        buf_clear(reply);
+        buf_append_str(reply, none);
+    }
     c->may_have_lost_write = false;
     return true;
 }
