@@ -145,6 +145,29 @@ def test_cutting_a_flush_from_the_file_brings_the_data_back(sandbox):
     assert counter(server) == 40
 
 
+def test_a_snapshot_without_a_checksum_does_not_stand_in_for_the_file(sandbox):
+    server = sandbox.server(*AOF, "--rdbchecksum", "no")
+    server.run("SET", "key", "hello")
+    server.stop()
+    snapshot = server.folder / "dump.rdb"
+    snapshot.write_bytes(snapshot.read_bytes().replace(b"hello", b"jello"))
+    server.start()
+    assert server.run("GET", "key") == "hello"
+
+
+def test_a_base_that_gets_no_manifest_is_deleted(sandbox):
+    server = sandbox.server(*AOF)
+    folder = server.folder / "appendonlydir"
+    server.run("DEBUG", "POPULATE", 1000)
+    server.run("CONFIG", "SET", "rdb-key-save-delay", 100000)
+    server.run("BGREWRITEAOF")
+    wait_until(lambda: "2.incr" in (folder / "appendonly.aof.manifest").read_text(), "the rewrite has its increment")
+    (folder / "temp-appendonly.aof.manifest").mkdir()
+    server.run("CONFIG", "SET", "rdb-key-save-delay", 1)
+    wait_until(lambda: server.info("persistence")["aof_last_bgrewrite_status"] == "err", "the rewrite has failed")
+    assert [path.name for path in folder.glob("*.rdb")] == ["appendonly.aof.1.base.rdb"]
+
+
 def test_a_repaired_snapshot_does_not_stand_in_for_the_file(sandbox):
     server = sandbox.server(*AOF)
     server.client().mset({f"key:{i}": i for i in range(100)})

@@ -22,7 +22,7 @@
 /* The text is "<bytes of the files before the increment> <keys> <levels> <group line>". */
 bool aof_checkpoint_make(void *aof, struct buf *text) {
     struct aof *a = aof;
-    if (!aof_has_all_writes(a) || aof_keeps_own_point(a)) return true;
+    if (!aof_has_all_writes(a) || aof_keeps_own_point(a) || !a->parts.persist->conf.rdb_checksum) return true;
     char comment[sizeof(AOF_CHECKPOINT_MARK) + NUM_INT64_CHARS_MAX + 2];
     snprintf(comment, sizeof(comment), AOF_CHECKPOINT_MARK "%lld\r\n", (long long)io_wall_us(a->parts.io));
     struct aof_group group;
@@ -59,7 +59,9 @@ static ssize_t read_file(void *owner, void *out, size_t len, int64_t offset) {
 
 bool aof_checkpoint_find(const struct aof *a, struct aof_checkpoint *out) {
     const struct aof_manifest *m = &a->manifest;
-    if (!parse(slice_of(a->parts.persist->found.checkpoint), out)) return false;
+    const struct persist *p = a->parts.persist;
+    /* Without a checksum, damage would go unnoticed. */
+    if (!p->conf.rdb_checksum || !parse(slice_of(p->found.checkpoint), out)) return false;
     int64_t older_bytes = out->older_bytes;
     for (int i = m->base.name ? -1 : 0; i < m->incr_count && older_bytes >= 0; i++) {
         int64_t size;

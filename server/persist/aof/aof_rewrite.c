@@ -165,13 +165,17 @@ static void install_work(struct io_job *job) {
     w->size = size_of(p, w->temp);
     char *from = aof_path(p->folder, w->temp), *to = aof_path(p->folder, w->next.base.name);
     w->error = w->size < 0 ? (int)w->size : io_disk_rename(p->io, from, to);
-    mem_free(from);
-    mem_free(to);
     if (w->error == 0) w->error = io_disk_sync_dir(p->io, p->root); /* the folder may be new */
     if (w->error == 0 && w->beside) w->error = create_increment(w);
     if (w->error == 0 && w->aof->strange && !w->aof->aside)
         w->error = aof_manifest_set_aside(p, w->aof->parts.log);
     if (w->error == 0) w->error = aof_manifest_store_or(p, &w->next, &w->unknown);
+    if (w->error < 0 && !w->unknown) { /* no manifest names the base, which may fill the disk */
+        io_disk_unlink(p->io, from);
+        io_disk_unlink(p->io, to);
+    }
+    mem_free(from);
+    mem_free(to);
     if (w->error < 0 || w->aof->conf.disable_auto_gc) return;
     aof_history_delete(p, &w->next);
     aof_manifest_forget_history(&w->next);
