@@ -48,6 +48,9 @@ static bool fail(struct ctl *c, const struct server *s) {
 static bool await_end(struct ctl *c, struct server *s) {
     CTL_WAIT(w, &s->link, CTL_WAIT_FOREVER) {
         const struct buf *reply = ctl_command(&s->link, "INFO", "persistence", NULL);
+        /* A replaced primary takes its new role as soon as it has room, and disconnects its clients then. */
+        if (reply == NULL && ctl_link_reach(&s->link, s->at.text, CTL_GIVE_UP_MS))
+            reply = ctl_command(&s->link, "INFO", "persistence", NULL);
         if (!ctl_is_ok(&s->link, reply)) return fail(c, s);
         ctl_info_field(buf_slice(reply), "reclaim_status", s->status, sizeof(s->status));
         if (!has_status(s, "running")) break;

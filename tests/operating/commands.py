@@ -65,6 +65,7 @@ def rows(step):
         "move": Row(group + " 0-999", lambda new, _: new.slots[group].startswith("0-")),
         "pin": Row("order:1*", lambda new, _: "\npins order:1*" in new.text),
         "rebalance": Row("", lambda new, _: all(abs(count_slots(ranges) - 16384 / len(new.slots)) < 2 for ranges in new.slots.values())),
+        "reclaim": Row("", says("has reclaimed its space")),
         "recover": Row(works=False, cause="not lost"),
         "remove": Row("%s %s" % (group, member), lambda new, _: member not in [one.address for one in new.members],
                       chosen.id != primary_id and len(replicas) - (chosen in replicas) >= old.groups[group].acks,
@@ -89,8 +90,8 @@ def rows(step):
     }
 
 
-COMMANDS = ("abandon acks add add-shard cancel colocate config create describe drill failover home locate move pin rebalance recover remove "
-            "remove-shard role slots spread standby status switch takeover top transactions unpin upgrade user verify watch").split()
+COMMANDS = ("abandon acks add add-shard cancel colocate config create describe drill failover home locate move pin rebalance reclaim recover "
+            "remove remove-shard role slots spread standby status switch takeover top transactions unpin upgrade user verify watch").split()
 
 
 def run_command(name, step, row=None):
