@@ -53,7 +53,8 @@ static bool fail_mismatch(struct machine *m) {
     return ctl_error(
         m->ctl,
         "the password files must match those of the running processes. If the files are new, run "
-        "'torc-ctl apply' while the other machines are up. Or else run 'torc-ctl down' on all machines, "
+        "'torc-ctl apply' while all machines are up, and start a stopped one with the former files. Or else "
+        "run 'torc-ctl down' on all machines, "
         "and then 'torc-ctl up' on each. If they are outdated, copy the current ones to this machine");
 }
 
