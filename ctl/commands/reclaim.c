@@ -66,8 +66,8 @@ static bool run_round(struct ctl *c, struct server *first, bool is_forced) {
         if (has_status(s, "ok")) continue;
         const char *force = is_forced && has_status(s, "failed") ? "FORCE" : NULL;
         if (!ctl_is_ok(&s->link, ctl_command(&s->link, "BGSAVE", "RECLAIM", force, NULL)))
-            return ctl_error(c, "%s does not begin: %s%s", s->at.text, s->link.why,
-                             strstr(s->link.why, "syntax") ? ". It needs a release after 0.5.0" : "");
+            return ctl_error(c, "%s does not begin: %s. (Releases before 0.6.0 lack this command)",
+                             s->at.text, s->link.why);
     }
     SERVERS_FOR(s, first) {
         if (!has_status(s, "ok") && !await_end(c, s)) return false;
