@@ -523,10 +523,13 @@ static bool is_behind(const struct record_group *g, const struct observed_state 
            s->epoch < g->epoch;
 }
 
-/* A longer down-after-milliseconds also covers the stalls of a disk, unless a failover waits for it. */
+/* Whether a server has failed by its disk. That takes a failover or clients that wait for the disk. A longer
+ * down-after-milliseconds also covers the stalls of a disk. */
 static bool disk_hangs(const struct watched_group *w, const struct watched_member *m) {
-    return m->observed.disk_wait_ms >= DISK_HANGS_MS &&
-           (w->failover || m->observed.disk_wait_ms >= w->down_after_us / 1000);
+    int64_t wait_ms = m->observed.disk_wait_ms;
+    if (wait_ms < DISK_HANGS_MS) return false;
+    bool serves_on = m->observed.state == MEMBER_LEADING && !m->observed.appends;
+    return w->failover || (!serves_on && wait_ms >= w->down_after_us / 1000);
 }
 
 /* Disks that stall together, or are all slow, have similar waits, so the primary stays. But its wait for a

@@ -157,8 +157,12 @@ static bool is_last_choice(const struct server *s) {
            takeover_is_only_in_info(primary ? takeover_from(t, &primary->info.takeover) : t->obstacle);
 }
 
+static bool appends(const struct safeguards *s) {
+    return strcmp(s->values[SAFEGUARD_APPENDONLY], "yes") == 0;
+}
+
 static bool persists(const struct safeguards *s) {
-    return strcmp(s->values[SAFEGUARD_APPENDONLY], "yes") == 0 || s->values[SAFEGUARD_SAVE][0];
+    return appends(s) || s->values[SAFEGUARD_SAVE][0];
 }
 
 static struct observed_state observe(const struct server *s) {
@@ -171,6 +175,7 @@ static struct observed_state observe(const struct server *s) {
                                       .is_replica = s->info.role == ROLE_REPLICA,
                                       .link_down = !guarded && !s->info.link_up,
                                       .offset = s->info.offset,
+                                      .appends = appends(&s->info.safeguards),
                                       .persists = persists(&s->info.safeguards),
                                       .disk_fails = s->disk_fails,
                                       .priority = s->disk_fails ? 0 : (unsigned)s->info.priority,

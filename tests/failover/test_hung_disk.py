@@ -16,10 +16,10 @@ HANGS_MS = 5000
 RESUME_S = 10
 
 
-def start(sandbox, disks, on_disks, programs=(), acks=1):
+def start(sandbox, disks, on_disks, programs=(), acks=1, appends=True):
     """The machines `on_disks` get a disk each, for a server and a sentinel. The first machine also has the proxy and the primary.
     `programs` has the folder of each machine's release. Returns the deployment and the disks."""
-    deployment = Deployment(sandbox, use_ctl=True, server_options=[*CLUSTER_MODE, "--appendonly", "yes"])
+    deployment = Deployment(sandbox, use_ctl=True, server_options=[*CLUSTER_MODE, "--appendonly", "yes" if appends else "no"])
     mounted = []
     for i, nodes in enumerate(zip(deployment.servers, deployment.sentinels)):
         if i < len(programs):
@@ -216,9 +216,11 @@ def test_the_last_release_takes_over(sandbox, disks, latest_release):
     counters.assert_nothing_lost()
 
 
-def test_a_long_down_after_rides_out_a_stall(sandbox, disks):
-    deployment, (disk,) = start(sandbox, disks, [0])
-    deployment.set_down_after(60000)
+@pytest.mark.parametrize("is_cache", [False, True])
+def test_a_cache_or_a_long_down_after_rides_out_a_stall(sandbox, disks, is_cache):
+    deployment, (disk,) = start(sandbox, disks, [0], appends=not is_cache)
+    if not is_cache:
+        deployment.set_down_after(60000)
     primary = deployment.primary()
     with Counters(deployment) as counters:
         disk.hang()
