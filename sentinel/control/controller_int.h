@@ -106,8 +106,10 @@ struct watched_group {
     /* Per sentinel, in the record's order: the epoch whose primary it sees down. Otherwise 0 or
      * UINT64_MAX. */
     uint64_t votes[RECORD_SENTINELS_MAX];
-    struct failover *failover;  /* the failover that this sentinel is running, or NULL */
-    unsigned streak;            /* number of failovers in quick succession */
+    struct failover *failover; /* the failover that this sentinel is running, or NULL */
+    uint64_t
+        disk_test_seq; /* the state that this sentinel writes while the primary waits for its disk; 0: none */
+    unsigned streak;   /* number of failovers in quick succession */
     int64_t backoff_until_us;   /* no failover starts before this time, so a sick group does not churn */
     int64_t peer_wait_until_us; /* until this time, leave the failover to the sentinel that began one */
     bool manual;                /* the failover was requested, so it continues even if the primary is up */

@@ -539,13 +539,23 @@ static bool has_better_disk(const struct watched_group *w, const struct watched_
     return !disk_hangs(w, p) || 2 * m->observed.recent_disk_wait_ms < p->observed.disk_wait_ms;
 }
 
+/* A failover needs the sentinels' disks, or it would stop the primary and never end. So a sentinel votes
+ * against a primary that waits for its disk only after a write of its own. */
+static void test_own_disk(struct controller *c, struct watched_group *w, const struct watched_member *p) {
+    if (p->observed.disk_wait_ms < DISK_SUSPECT_MS)
+        w->disk_test_seq = 0;
+    else if (w->disk_test_seq == 0)
+        w->disk_test_seq = ++c->state_seq;
+}
+
 /* Whether a primary that still sends heartbeats must be treated as down because it takes no writes. If
  * only its disk is at fault, it keeps serving reads unless enough replicas are able to take over. */
 static bool is_unusable(const struct controller *c, const struct watched_group *w,
                         const struct watched_member *p) {
     if (lost_its_disk(c, w, p)) return true;
     bool stays_behind = p->behind_us && c->now_us - p->behind_us >= BEHIND_US;
-    if (!p->observed.disk_fails && !disk_hangs(w, p) && !stays_behind) return false;
+    bool hangs = disk_hangs(w, p) && c->stored_seq >= w->disk_test_seq;
+    if (!p->observed.disk_fails && !hangs && !stays_behind) return false;
     unsigned able = 0;
     for (unsigned i = 0; i < w->member_count; i++) {
         const struct watched_member *m = w->members[i];
@@ -629,6 +639,7 @@ struct controller_answer controller_member_observed(struct controller *c, const 
         m->behind_us = 0;
     else if (m->behind_us == 0)
         m->behind_us = now_us;
+    if (m == watch_primary(c, w)) test_own_disk(c, w, m);
     bool lost = observed->unhealthy || (m == watch_primary(c, w) ? is_unusable(c, w, m) : disk_hangs(w, m));
     set_down(c, m, lost);
     if (lost && lost_its_disk(c, w, m)) tell_failover_down(c, w, m); /* it may have been down already */
