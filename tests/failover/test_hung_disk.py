@@ -26,7 +26,7 @@ def start(sandbox, disks, on_disks, programs=(), acks=1, appends=True):
             nodes[0].program, nodes[1].program = str(programs[i] / "torc-server"), str(programs[i] / "torc-sentinel")
         if i not in on_disks:
             continue
-        mounted.append(disks.mount(sandbox.folder / ("machine-%d" % i), 32))
+        mounted.append(disks.mount(sandbox.folder / ("machine-%d" % i), 128))
         for node in [*nodes, deployment.proxy] if i == 0 else nodes:
             node.folder = mounted[-1].folder / node.name
             node.folder.mkdir()
@@ -103,7 +103,7 @@ def test_a_server_that_blocks_on_its_disk_is_replaced(sandbox, disks):
     """ACL SAVE writes from the data thread, so only the heartbeat thread can tell."""
     deployment = Deployment(sandbox)
     old = deployment.servers[0]
-    disk = disks.mount(old.folder, 32)
+    disk = disks.mount(old.folder, 128)
     (old.folder / "users.acl").touch()
     old.options += ["--aclfile", old.folder / "users.acl"]
     deployment.start()
@@ -151,7 +151,7 @@ def test_a_plain_failover_leaves_a_disk_that_has_just_begun_to_hang(sandbox, dis
 def test_disks_that_stall_together_cause_no_failover(sandbox, disks):
     """The sentinels' disks work, so they could decide. Later, a disk that stays hung is left."""
     deployment = Deployment(sandbox, server_options=["--appendonly", "yes"])
-    mounted = [disks.mount(server.folder, 32) for server in deployment.servers]
+    mounted = [disks.mount(server.folder, 128) for server in deployment.servers]
     old, epoch = deployment.start().primary(), deployment.epoch()
     old.client().set("key", 1)
     for disk in reversed(mounted):
@@ -170,6 +170,18 @@ def test_disks_that_stall_together_cause_no_failover(sandbox, disks):
     wait_until(lambda: wait_ms(old) >= HANGS_MS, "the disks hang again", pause_s=0.2)
     mounted[2].release()
     assert deployment.wait_for_failover(old) is deployment.servers[2] and deployment.epoch() == epoch + 1
+
+
+def test_reads_go_on_while_most_sentinels_cannot_write(sandbox, disks):
+    """One replica could take over, but the failover could not be stored."""
+    deployment, mounted = start(sandbox, disks, [0, 1], acks=0)
+    primary, client = deployment.primary(), deployment.proxy.client()
+    client.set("key", 1)
+    for disk in mounted:
+        disk.hang()
+    primary.connect().send("GUARD", "PROBE")
+    wait_until(lambda: wait_ms(primary) >= 2 * HANGS_MS, "the stall has lasted", pause_s=0.2)
+    assert client.get("key") == b"1"
 
 
 def test_disks_that_are_all_slow_cause_no_failover(sandbox):
@@ -192,7 +204,7 @@ def test_disks_that_are_all_slow_cause_no_failover(sandbox):
 def test_a_primary_without_replicas_waits_for_its_disk(sandbox, disks):
     deployment = Deployment(sandbox, {"one": 1}, use_ctl=True, server_options=[*CLUSTER_MODE, "--appendonly", "yes"])
     (server,) = deployment.servers
-    disk = disks.mount(server.folder, 32)
+    disk = disks.mount(server.folder, 128)
     epoch = deployment.start().epoch("one")
     server.client().set("{a}old", 1)
     disk.hang()
@@ -232,7 +244,7 @@ def test_a_cache_or_a_long_down_after_rides_out_a_stall(sandbox, disks, is_cache
 
 def test_down_moves_the_role_and_names_the_disk(sandbox, disks):
     d = FileDeployment(sandbox, shards=1, replicas=2, down_after_milliseconds=10000)
-    disk = disks.mount(d[0].folder, 32)
+    disk = disks.mount(d[0].folder, 128)
     d.up()
     disk.hang()
     done = d[0].ctl("down", check=False)

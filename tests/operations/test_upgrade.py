@@ -294,8 +294,10 @@ def test_a_process_serves_and_stops_cleanly_during_a_slow_check(sandbox, kind):
         with open(sandbox.folder / "slow.conf", "wb"):  # returns when the installed program reads it
             assert client.ping()
             os.kill(pid, signal.SIGTERM)
-            if kind != "server":  # which leaves its connections to the end of the process
+            if kind == "sentinel":  # a server leaves its connections to the end of the process
                 assert asking.recv(1) == b""
+            elif kind == "proxy":  # it answers what it has received
+                assert re.search(rb"problem\r\n\$[1-9]", asking.makefile("rb").read())
     assert os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT).si_status == 0
 
 

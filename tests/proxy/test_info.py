@@ -115,7 +115,8 @@ TABLE = [
      "snapshot_* slot_migration_* operations_running data_incomplete aof_*_bytes aof_groups aof_syncs aof_failures aof_*position libraries_digest "
      "promise_* config_* sync_catch_up replica_uses_* expired_keys_with_* own_requests keyspace_chain_max watching_keys total_reads_processed "
      "total_writes_processed reply_buffer_* *eventloop_* turn_max_* total_client_processing_events avg_pipeline_* acl_access_denied_tls_cert "
-     "indexes_* takeover_* acl_users_version replicas_waiting_psync feature_level* used_active_time_main_thread", server_only),
+     "indexes_* takeover_* acl_users_version replicas_waiting_psync feature_level* used_active_time_main_thread "
+     "file_system* data_folder data_disk_wait_milliseconds", server_only),
     ("*", same),
 ]
 
