@@ -523,8 +523,9 @@ static bool is_behind(const struct record_group *g, const struct observed_state 
            s->epoch < g->epoch;
 }
 
-/* Whether a server has failed by its disk. That takes a failover or clients that wait for the disk. A longer
- * down-after-milliseconds also covers the stalls of a disk. */
+/* Whether a server counts as failed because its disk hangs. A primary without an append-only file keeps
+ * serving, and a long down-after-milliseconds is obeyed. Neither applies during a failover, which needs the
+ * disk. */
 static bool disk_hangs(const struct watched_group *w, const struct watched_member *m) {
     int64_t wait_ms = m->observed.disk_wait_ms;
     if (wait_ms < DISK_HANGS_MS) return false;
