@@ -212,14 +212,15 @@ def test_a_proxy_that_is_cut_off_from_a_living_primary_disconnects(sandbox, then
 
 def test_a_proxy_that_is_cut_off_from_a_whole_shard_disconnects(sandbox):
     deployment, far = start(sandbox, {"one": 1})
-    listener, awaited = (listen(deployment, far, "SUBSCRIBE", name) for name in ("news", "socket.io#"))
+    listeners = [listen(deployment, far, "SUBSCRIBE", name) for name in ("news", "socket.io#")]
+    worker = listen(deployment, far, "PSUBSCRIBE", "/0.celery.pidbox")
     server = deployment.primary("one").connect()
     far.run("CONFIG", "SET", "request-timeout", 500)
     with far.paused():
         server.run("CONFIG", "SET", "maxclients", 1)
         server.run("CLIENT", "KILL", "TYPE", "pubsub")
-    assert is_disconnected(listener)
-    assert awaited.run("PING") == [b"pong", b""]
+    assert all(map(is_disconnected, listeners))
+    assert worker.run("PING") == [b"pong", b""]
     server.run("CONFIG", "SET", "maxclients", 100)
 
 

@@ -128,13 +128,12 @@ bool channel_needs_shard(struct subscriptions *s, const struct channel *ch, uint
 
 static void disconnect_from_shard(struct subscriptions *s, const char *name, bool spares_awaited) {
     uint16_t shard = topology_shard_named(s->servers->map, slice_of(name));
-    bool has_position = downlinks_position(&s->downlinks, name) != NULL; /* so a real gap is reported later */
     struct slice key;
     void *value;
     for (size_t cursor = 0; shard != TOPOLOGY_NONE && map_next(&s->channels, &cursor, &key, &value);) {
         const struct channel *ch = value;
-        bool is_spared = spares_awaited && (ch->kind == KIND_PATTERN || has_position) &&
-                         outage_is_awaited(s->thread, name_of(ch));
+        bool is_spared =
+            spares_awaited && ch->kind == KIND_PATTERN && outage_is_awaited(s->thread, name_of(ch));
         if (!is_spared && channel_needs_shard(s, ch, shard))
             subscribers_disconnect(s, ch, servers_upstream(s->servers, shard)->bit);
     }
@@ -145,8 +144,8 @@ static void report_gap(void *owner, const char *shard) {
     disconnect_from_shard(owner, shard, false);
 }
 
-/* The same without a position, where every failure looks like a gap. A job worker can lose a job when it
- * reconnects, so the patterns of wait-for-keys stay. */
+/* The same where a failure of the shard looks like a gap too. A job worker can lose a job when it reconnects,
+ * so the patterns of wait-for-keys stay. */
 static void suspect_gap(struct subscriptions *s, const char *shard) {
     disconnect_from_shard(s, shard, true);
 }
