@@ -114,7 +114,6 @@ struct keys_task {
     struct slot_set hidden;
     uint64_t pins_serial;
     uint64_t cursor;
-    uint32_t generation; /* of the table under way, once it is pinned */
     bool pinned, all;
     int64_t now_ms;
     size_t count;
@@ -140,8 +139,9 @@ static void keys_visit(struct keys_task *k, const struct entry *e) {
     if (k->changed.count == 0 || !map_remove(&k->changed, key)) keys_add(k, key);
 }
 
+/* A table that has just been replaced by an empty one has no pins. */
 static void keys_abandon_walk(struct keys_task *k) {
-    if (k->pinned && k->tables[k->table].generation == k->generation) k->tables[k->table].table.pins--;
+    if (k->pinned && k->tables[k->table].table.pins) k->tables[k->table].table.pins--;
     k->pinned = false;
     k->tables = NULL;
 }
@@ -218,7 +218,6 @@ static bool keys_pin_next(struct keys_task *k) {
         struct keytable *kt = &k->tables[k->table];
         if (kt->table.count == 0 || !keys_needs_table(k, k->table)) continue;
         kt->table.pins++;
-        k->generation = kt->generation;
         return k->pinned = true;
     }
     return false;
@@ -227,7 +226,7 @@ static bool keys_pin_next(struct keys_task *k) {
 /* Some steps of the cursor, each of which sees a bucket or two. */
 static void keys_walk(struct keys_task *k) {
     struct keytable *kt = &k->tables[k->table];
-    must(kt->generation == k->generation);
+    must(kt->table.pins > 0);
     unsigned steps = KEYS_STEPS;
     k->batch.count = 0;
     do

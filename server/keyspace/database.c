@@ -11,6 +11,7 @@
 #include "common/base/slab.h"
 #include "server/keyspace/barren_marks.h"
 #include "server/keyspace/big_keys.h"
+#include "server/keyspace/slot_tables.h"
 #include "server/value/value.h"
 
 static uint64_t entry_hash(const void *secret, const void *item) {
@@ -30,16 +31,17 @@ static struct database *create(struct keyspace *ks, int index, int number, bool 
     db->keyspace = ks;
     map_init(&db->waited, rng_next(&ks->rng));
     db->table_count = slotted ? SLOTS_COUNT : 1;
-    /* Each lookup reads one of the slots' tables at random, so they get a huge page. */
-    db->tables = slotted ? mem_map(SLOTS_COUNT * sizeof(*db->tables)) : mem_alloc(sizeof(*db->tables));
-    for (uint32_t i = 0; i < db->table_count; i++)
-        keytable_init(&db->tables[i], ks);
-    if (slotted) db->slots = slot_index_create(ks->now_ms);
+    if (slotted) {
+        slot_tables_create(db);
+    } else {
+        db->tables = mem_alloc(sizeof(*db->tables));
+        keytable_init(db->tables, ks);
+    }
     return db;
 }
 
-struct database *database_create(struct keyspace *ks, int index) {
-    return create(ks, index, index, ks->conf.slotted);
+struct database *database_create(struct keyspace *ks, int index, int number) {
+    return create(ks, index, number, ks->conf.slotted);
 }
 
 struct database *database_create_borrowed(struct keyspace *ks, int number) {
@@ -64,13 +66,12 @@ void keytable_destroy(struct keytable *kt) {
 }
 
 void database_destroy(struct database **db) {
-    for (uint32_t i = 0; i < (*db)->table_count; i++)
+    for (uint32_t i = 0; (i = slot_tables_next_open(*db, i)) < (*db)->table_count; i++)
         keytable_destroy(&(*db)->tables[i]);
     barren_forget(&(*db)->evictable);
     map_deinit(&(*db)->waited);
-    slot_index_destroy(&(*db)->slots);
-    if ((*db)->table_count > 1)
-        mem_unmap((*db)->tables, SLOTS_COUNT * sizeof(*(*db)->tables));
+    if ((*db)->slots)
+        slot_tables_destroy(*db);
     else
         mem_free((*db)->tables);
     mem_free(*db);
@@ -107,15 +108,16 @@ struct entry_at database_find(const struct database *db, struct slice key, uint6
 }
 
 /* The table's buckets get bounds from the first deadline on. */
-static void deadlines_attach(struct keytable *kt, int64_t now_ms) {
+static void deadlines_attach(struct database *db, struct keytable *kt) {
     if (likely(kt->table.deadlines != NULL)) return;
+    if (db->slots) slot_index_allow_deadlines(db->slots);
     kt->table.deadlines = slab_alloc(sizeof(*kt->table.deadlines));
-    deadlines_init(kt->table.deadlines, deadlines_epoch(now_ms));
+    deadlines_init(kt->table.deadlines, deadlines_epoch(db->keyspace->now_ms));
     deadlines_resize(kt->table.deadlines, kt->table.buckets.count);
 }
 
 static void bound_lower(struct database *db, struct keytable *kt, uint64_t hash, int64_t when) {
-    deadlines_attach(kt, db->keyspace->now_ms);
+    deadlines_attach(db, kt);
     deadlines_lower(kt->table.deadlines, table_bucket_index(&kt->table, hash),
                     deadlines_unit(kt->table.deadlines, when));
     if (db->slots)
@@ -142,7 +144,7 @@ void database_traits_changed(struct database *db, uint64_t hash, unsigned before
     unsigned after = value_traits(e);
     count_traits(db, kt, before, after);
     if (!(after & TRAIT_BITS_DEADLINES)) return;
-    deadlines_attach(kt, db->keyspace->now_ms);
+    deadlines_attach(db, kt);
     int64_t next = value_next_deadline(e);
     if (next != ENTRY_NO_DEADLINE) bound_lower(db, kt, hash, next);
 }
@@ -196,6 +198,8 @@ struct entry_at database_find_by_hash(const struct database *db, size_t table, u
 
 struct table_pos database_insert(struct database *db, uint64_t hash, struct entry *entry) {
     struct keytable *kt = database_table(db, entry_key(entry));
+    if (db->slots && unlikely(kt->table.count == 0)) slot_tables_open(db, (unsigned)(kt - db->tables));
+    if (db->slots && unlikely(db->slots->total == SLOT_TABLES_LARGE_KEYS)) slot_tables_open_all(db);
     struct table_pos pos = table_insert(&kt->table, hash, entry);
     counted(db, kt, 1);
     if (unlikely(entry->flags & (ENTRY_EXPIRES | ENTRY_BLESSED))) {

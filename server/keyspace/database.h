@@ -15,9 +15,8 @@ struct evictable;
 struct slot_set;
 
 struct keytable {
-    struct table table;  /* its index of deadlines is owned here, and there from the first deadline on */
-    uint32_t generation; /* grows each time it is emptied whole: who walks it in slices notices */
-    int walk_db;         /* the database's number when the walk under way began */
+    struct table table; /* its index of deadlines is owned here, and there from the first deadline on */
+    int walk_db;        /* the database's number when the walk under way began */
     struct key_counts sums;
 };
 
@@ -26,14 +25,14 @@ struct database {
     int number;               /* as clients select it; `index` differs only in a shadow */
     const struct pins *pins;  /* borrowed from its keyspace or shadow */
     uint32_t table_count;     /* 1, or SLOTS_COUNT */
-    struct keytable *tables;  /* owned */
+    struct keytable *tables;  /* owned; with slots, see slot_tables.h */
     struct slot_index *slots; /* owned; NULL without slots */
     struct keyspace *keyspace;
     struct evictable *evictable; /* owned; NULL unless blessed keys have hindered eviction */
     struct map waited;           /* waiting.c's: keys that sessions wait for */
 };
 
-struct database *database_create(struct keyspace *ks, int index);
+struct database *database_create(struct keyspace *ks, int index, int number);
 /* One for borrowed keys (borrowed.h) of the database `number`. It has a single table. */
 struct database *database_create_borrowed(struct keyspace *ks, int number);
 void database_destroy(struct database **db); /* at once; see reaper.h for what clients empty */

@@ -5,6 +5,7 @@
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/feed.h"
 #include "server/keyspace/reaper.h"
+#include "server/keyspace/slot_tables.h"
 #include "server/keyspace/walk.h"
 
 #define SAMPLED_ENTRIES 32 /* to guess what all of them take */
@@ -25,18 +26,18 @@ size_t database_empty(struct database *db) {
     feed_before_replace(db, NULL);
     bool kept = db->keyspace->walk && walk_keeps_tables(db->keyspace->walk, db, entry_bytes);
     big_keys_flushed(db->keyspace->big_keys, db->index);
-    for (uint32_t i = 0; i < db->table_count; i++) {
+    for (uint32_t i = 0; !kept && (i = slot_tables_next_open(db, i)) < db->table_count; i++) {
         struct keytable *kt = &db->tables[i];
-        uint32_t generation = kt->generation + 1;
-        if (kt->table.count && !kept)
+        if (kt->table.count)
             reaper_take_table(db->keyspace->reaper, kt, entry_bytes);
-        else if (!kept)
+        else
             keytable_destroy(kt);
-        keytable_init(kt, db->keyspace);
-        kt->generation = generation;
     }
     barren_forget(&db->evictable);
-    if (db->slots) slot_index_clear(db->slots, db->keyspace->now_ms);
+    if (db->slots)
+        slot_tables_clear(db);
+    else
+        keytable_init(db->tables, db->keyspace);
     feed_replaced(db, NULL);
     return count;
 }
@@ -51,7 +52,6 @@ size_t database_empty_slots(struct database *db, const struct slot_set *slots) {
         slot_index_count(db->slots, slot, -(int)old.table.count, ks->slots_hidden);
         key_counts_subtract(&db->slots->sums, &old.sums);
         keytable_init(&db->tables[slot], ks);
-        db->tables[slot].generation = old.generation + 1;
         if (ks->walk == NULL || !walk_keeps_table(ks->walk, db, slot, &old, entry_bytes))
             reaper_take_table(ks->reaper, &old, entry_bytes);
     }

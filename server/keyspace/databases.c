@@ -6,7 +6,7 @@
 struct database *keyspace_database(struct keyspace *ks, int64_t index) {
     if (index < 0 || index >= ks->conf.databases) return NULL;
     if (unlikely(ks->databases[index] == NULL)) {
-        ks->databases[index] = database_create(ks, (int)index);
+        ks->databases[index] = database_create(ks, (int)index, (int)index);
         if (index >= ks->databases_end) ks->databases_end = (int)index + 1;
     }
     return ks->databases[index];
@@ -92,7 +92,8 @@ void keyspace_set_leaving(struct keyspace *ks, const struct slot_set *slots) {
 static void resume_expiry(struct keyspace *ks, unsigned slot) {
     for (int i = 0; i < ks->databases_end; i++) {
         struct database *db = ks->databases[i];
-        if (db && deadlines_bound(&db->slots->due, slot) == SLOT_DUE_POSTPONED)
+        if (db && db->slots->due.levels[0].count &&
+            deadlines_bound(&db->slots->due, slot) == SLOT_DUE_POSTPONED)
             deadlines_lower(&db->slots->due, slot, 0);
     }
 }

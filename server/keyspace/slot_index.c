@@ -1,33 +1,23 @@
 /* Counting is two additions per key that comes or goes; looking up walks two arrays of 128, some cache lines
  * each. */
 #include "server/keyspace/slot_index.h"
-#include "common/base/mem.h"
-#include <string.h>
 
-struct slot_index *slot_index_create(int64_t now_ms) {
-    struct slot_index *index = mem_zalloc(sizeof(*index));
+void slot_index_init(struct slot_index *index, uint32_t *counts, int64_t now_ms) {
+    *index = (struct slot_index){.counts = counts};
     deadlines_init(&index->due, deadlines_epoch(now_ms));
-    deadlines_resize(&index->due, SLOTS_COUNT);
-    return index;
 }
 
-void slot_index_destroy(struct slot_index **index) {
-    if (*index == NULL) return;
-    deadlines_deinit(&(*index)->due);
-    mem_free_sized(*index, sizeof(**index));
-    *index = NULL;
-}
-
-void slot_index_clear(struct slot_index *index, int64_t now_ms) {
+void slot_index_deinit(struct slot_index *index) {
     deadlines_deinit(&index->due);
-    memset(index, 0, sizeof(*index));
-    deadlines_init(&index->due, deadlines_epoch(now_ms));
+}
+
+void slot_index_allow_deadlines(struct slot_index *index) {
     deadlines_resize(&index->due, SLOTS_COUNT);
 }
 
 void slot_index_hide(struct slot_index *index, const uint64_t *hidden) {
     index->hidden = 0;
-    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+    for (unsigned slot = 0; index->total && slot < SLOTS_COUNT; slot++)
         if (slot_is_hidden(hidden, slot)) index->hidden += index->counts[slot];
 }
 

@@ -15,24 +15,29 @@
 #include <stdint.h>
 
 #define SLOT_GROUP 128 /* slots whose keys are counted together */
+#define SLOT_RUN   32  /* slots whose tables fill about a page */
 
 /* The bound of a slot that has due keys but is moving. It is later than any deadline, yet not "none". */
 #define SLOT_DUE_POSTPONED (UINT32_MAX - 1)
 
 struct slot_index {
-    uint32_t counts[SLOTS_COUNT];
+    uint32_t *counts; /* borrowed; one for each slot */
     uint32_t groups[SLOTS_COUNT / SLOT_GROUP];
     size_t total;
-    size_t hidden;          /* of them, in slots that are kept and not shown */
-    struct key_counts sums; /* of all tables */
-    struct deadlines due;
+    size_t hidden;                              /* of them, in slots that are kept and not shown */
+    struct key_counts sums;                     /* of all tables */
+    struct deadlines due;                       /* has no slots before slot_index_allow_deadlines */
+    /* For slot_tables.c: */
+    uint64_t open[SLOTS_COUNT / SLOT_RUN / 64]; /* a bit for each run that has an open table */
+    size_t open_bytes;                          /* of the pages in use */
+    bool is_all_open;
 };
 
-/* Slots that are hidden, a bit each, are `hidden`'s (borrowed; NULL: none). */
-struct slot_index *slot_index_create(int64_t now_ms);
-void slot_index_destroy(struct slot_index **index);
-void slot_index_clear(struct slot_index *index, int64_t now_ms); /* all tables are empty */
+void slot_index_init(struct slot_index *index, uint32_t *counts, int64_t now_ms); /* the counts are zero */
+void slot_index_deinit(struct slot_index *index);
+void slot_index_allow_deadlines(struct slot_index *index);
 
+/* Slots that are hidden, a bit each, are `hidden`'s (borrowed; NULL: none). */
 static inline bool slot_is_hidden(const uint64_t *hidden, unsigned slot) {
     return hidden && hidden[slot / 64] >> slot % 64 & 1;
 }

@@ -17,8 +17,10 @@
 #include "server/keyspace/walk.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/slots/slot_set.h"
 #include "server/keyspace/disk/cold_walk.h"
 #include "server/keyspace/reaper.h"
+#include "server/keyspace/slot_tables.h"
 #include "server/memory/budget/budget.h"
 #include "server/value/value.h"
 
@@ -27,7 +29,7 @@
 
 struct walk_stop {
     struct keytable *tables; /* borrowed, or one of the kept */
-    uint32_t first, end;     /* the tables that are walked */
+    struct slot_set walked;  /* the tables that had keys when the walk began */
 };
 
 /* What was in a database when it was emptied. */
@@ -44,6 +46,7 @@ struct walk {
     const struct walk_sink *second; /* of walk_divert, or NULL */
     bool (*second_takes)(void *owner, int db_index, struct slice key);
     struct walk_stop *stops;
+    unsigned only_slot; /* SLOTS_COUNT: the walk is over all tables */
     int stop_count, stop;
     uint32_t table;
     size_t bucket;
@@ -59,36 +62,48 @@ struct walk {
 
 static cold_walk_visit hand_over_fetched;
 
-static bool begin_tables(struct keyspace *ks, const struct walk_sink *sink, uint32_t first, uint32_t end) {
+static struct walk_stop *add_stop(struct walk *w, struct keytable *tables) {
+    w->stops = mem_realloc(w->stops, (size_t)(w->stop_count + 1) * sizeof(*w->stops));
+    w->stops[w->stop_count] = (struct walk_stop){.tables = tables};
+    return &w->stops[w->stop_count++];
+}
+
+static void begin_database(struct walk *w, struct database *db) {
+    bool is_whole = w->only_slot == SLOTS_COUNT;
+    uint32_t end = is_whole ? db->table_count : w->only_slot + 1;
+    struct walk_stop *stop = NULL;
+    for (uint32_t t = is_whole ? 0 : w->only_slot; (t = slot_tables_next_open(db, t)) < end; t++) {
+        if (db->tables[t].table.count == 0) continue;
+        if (stop == NULL) stop = add_stop(w, db->tables);
+        slot_set_add(&stop->walked, t);
+        db->tables[t].walk_db = db->index;
+        table_walk_begin(&db->tables[t].table);
+    }
+}
+
+static bool begin_tables(struct keyspace *ks, const struct walk_sink *sink, unsigned only_slot) {
     if (ks->walk) return false;
     struct walk *w = mem_zalloc(sizeof(*w));
     w->keyspace = ks;
     w->sink = sink;
     list_init(&w->queue);
-    w->stops = mem_zalloc((size_t)ks->conf.databases * sizeof(*w->stops));
-    for (int i = 0; i < ks->conf.databases; i++) {
-        struct database *db = ks->databases[i];
-        if (db == NULL) continue;
-        w->stops[w->stop_count++] = (struct walk_stop){.tables = db->tables, .first = first, .end = end};
-        for (uint32_t t = first; t < end; t++) {
-            db->tables[t].walk_db = i;
-            table_walk_begin(&db->tables[t].table);
-        }
-    }
+    w->only_slot = only_slot;
+    for (int i = 0; i < ks->conf.databases; i++)
+        if (ks->databases[i]) begin_database(w, ks->databases[i]);
     w->stepped_ms = ks->now_ms;
-    if (keyspace_has_cold_values(ks) && end - first == (ks->conf.slotted ? SLOTS_COUNT : 1))
+    if (keyspace_has_cold_values(ks) && only_slot == SLOTS_COUNT)
         w->cold = cold_walk_create(ks->disk, true, hand_over_fetched, w);
     ks->walk = w;
     return true;
 }
 
 bool walk_begin(struct keyspace *ks, const struct walk_sink *sink) {
-    return begin_tables(ks, sink, 0, ks->conf.slotted ? SLOTS_COUNT : 1);
+    return begin_tables(ks, sink, SLOTS_COUNT);
 }
 
 bool walk_begin_slot(struct keyspace *ks, const struct walk_sink *sink, unsigned slot) {
     must(ks->conf.slotted && slot < SLOTS_COUNT);
-    return begin_tables(ks, sink, slot, slot + 1);
+    return begin_tables(ks, sink, slot);
 }
 
 void walk_divert(struct keyspace *ks, const struct walk_sink *sink,
@@ -98,8 +113,7 @@ void walk_divert(struct keyspace *ks, const struct walk_sink *sink,
 }
 
 bool walk_is_of_slot(const struct keyspace *ks, unsigned slot) {
-    const struct walk *w = ks->walk;
-    return w && w->stop_count && w->stops[0].first == slot && w->stops[0].end == slot + 1;
+    return ks->walk && ks->walk->only_slot == slot;
 }
 
 /* --- large values --- */
@@ -265,8 +279,7 @@ static bool step_table(struct walk *w, struct keytable *kt) {
 static bool step_tables(struct walk *w) {
     for (; w->stop < w->stop_count; w->stop++, w->table = 0) {
         const struct walk_stop *stop = &w->stops[w->stop];
-        if (w->table < stop->first) w->table = stop->first;
-        for (; w->table < stop->end; w->table++, w->bucket = 0)
+        for (; (w->table = slot_set_next(&stop->walked, w->table)) < SLOTS_COUNT; w->table++, w->bucket = 0)
             if (step_table(w, &stop->tables[w->table])) return true;
     }
     return false;
@@ -308,19 +321,18 @@ bool walk_keeps_tables(struct walk *w, const struct database *db, size_t entry_b
 }
 
 /* A table that is still to be visited becomes a stop of its own at the end. Its marks say what was handed
- * over already. The empty table in its place is walked too. */
+ * over already. */
 bool walk_keeps_table(struct walk *w, struct database *db, unsigned slot, const struct keytable *old,
                       size_t entry_bytes) {
     int stop = stop_of(w, db);
     bool current = stop == w->stop && slot == w->table;
-    bool walked = stop < w->stop_count && slot >= w->stops[stop].first && slot < w->stops[stop].end;
+    bool walked = stop < w->stop_count && slot_set_has(&w->stops[stop].walked, slot);
     bool ahead = walked && (current ? !w->trimming : stop > w->stop || slot > w->table);
     if (!ahead && list_empty(&w->queue)) return false;
     struct keytable *kept = keep(w, old, 1, entry_bytes);
     if (!ahead) return true;
-    w->stops = mem_realloc(w->stops, (size_t)(w->stop_count + 1) * sizeof(*w->stops));
-    w->stops[w->stop_count++] = (struct walk_stop){.tables = kept, .end = 1};
-    table_walk_begin(&db->tables[slot].table);
+    slot_set_remove(&w->stops[stop].walked, slot);
+    slot_set_add(&add_stop(w, kept)->walked, 0);
     if (current) w->bucket = 0;
     return true;
 }

@@ -16,6 +16,7 @@
 #include "server/keyspace/arrival.h"
 #include "server/keyspace/request/ttl_history.h"
 #include "server/keyspace/request/unit.h"
+#include "server/keyspace/slot_tables.h"
 #include "server/keyspace/state/inherited_watches.h"
 #include "server/memory/budget/budget.h"
 #include "server/rdb/rdb_format.h"
@@ -86,6 +87,7 @@ static bool apply_keys(struct decoder *d, const struct slice *argv) {
     d->db = keyspace_database(d->parts->keyspace, (int64_t)db);
     if (d->db == NULL) return fail(d, "the target has no database %d: raise `databases`", (int)db);
     d->slot = (unsigned)slot;
+    slot_tables_open(d->db, d->slot);
     if (d->takes == NULL) table_reserve(&d->db->tables[slot].table, count);
     struct rdb_in in;
     enum rdb_status status;

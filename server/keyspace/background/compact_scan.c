@@ -11,6 +11,7 @@
 #include "common/base/slab_pool.h"
 #include "server/ds/budget.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/slot_tables.h"
 #include "server/value/in_use.h"
 #include "server/value/value.h"
 #include "server/value/value_cursor.h"
@@ -101,6 +102,10 @@ static void continue_value(struct step *step) {
 static void continue_database(struct step *step) {
     struct compact_scan *scan = step->scan;
     struct database *db = scan->keyspace->databases[scan->db];
+    if (db && slot_tables_next_open(db, scan->table) != scan->table) {
+        scan->table = slot_tables_next_open(db, scan->table);
+        scan->bucket = 0;
+    }
     if (db == NULL || scan->table == db->table_count) {
         budget_spend(&step->budget, 1);
         scan->db++;

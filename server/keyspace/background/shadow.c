@@ -39,8 +39,7 @@ struct database *shadow_database(struct shadow *shadow, int64_t index) {
     if (index < 0 || index >= shadow->count) return NULL;
     struct database **db = &shadow->databases[index];
     if (*db) return *db;
-    *db = database_create(shadow->keyspace, shadow->count + (int)index);
-    (*db)->number = (int)index;
+    *db = database_create(shadow->keyspace, shadow->count + (int)index, (int)index);
     (*db)->pins = &shadow->pins;
     struct keyspace *ks = shadow->keyspace;
     if (ks->shadow == shadow && index >= ks->shadow_databases_end) ks->shadow_databases_end = (int)index + 1;

@@ -16,7 +16,7 @@
 #define TABLES_DRIFT_PARTS 1000 /* a change by one such part of the keys needs a new walk */
 
 size_t memory_slots_bytes(const struct database *db) {
-    return db->slots ? db->table_count * sizeof(*db->tables) + sizeof(*db->slots) : 0;
+    return db->slots ? db->slots->open_bytes + sizeof(*db->slots) : 0;
 }
 
 /* Slots without keys are left out: reading all 16,384 tables takes a millisecond, and sentinels ask often. */
