@@ -1,7 +1,7 @@
 /* The way of a command:
  *
  *      name, arity, authentication ─► routing word ─┬─ one-slot    ─► the owner's shared connection, or across.h
- *                                                   ├─ split       ─► gather_split, when slots differ
+ *                                                   ├─ split       ─► gather_split, when shards differ
  *                                                   ├─ all-shards  ─► gather_all_shards
  *                                                   ├─ local       ─► local_run
  *                                                   └─ refused     ─► an error that says so
@@ -157,9 +157,20 @@ static void send_fresh(const struct way *way, uint32_t place) {
     buf_deinit(&room);
 }
 
+static bool find_split_keys(const struct way *way, struct split_keys *keys);
+
+static uint32_t place_of_key(const struct way *way, struct slice key) {
+    return places_of_key(way->client, way->spec, key);
+}
+
 static __attribute__((noinline)) void hold_in_queue(const struct way *way, uint32_t place) {
     struct buf room = {0};
-    held_add(request_for(way, place), &way->footprint, way->argv, way->argc, multibulk(way, &room));
+    struct request *r = request_for(way, place);
+    struct split_keys keys;
+    bool spans = way->places.spans && find_split_keys(way, &keys);
+    for (unsigned i = 1; spans && i < keys.count; i++)
+        held_add_place(r, &way->footprint, place_of_key(way, way->argv[keys.first + i * keys.step]));
+    held_add(r, &way->footprint, way->argv, way->argc, multibulk(way, &room));
     buf_deinit(&room);
 }
 
@@ -189,10 +200,6 @@ static inline void send_to(const struct way *way, uint32_t place) {
 
 static void refuse_apart(struct client *c) {
     reply_error(c, c->servers->router.kind->apart);
-}
-
-static uint32_t place_of_key(const struct way *way, struct slice key) {
-    return places_of_key(way->client, way->spec, key);
 }
 
 static bool same_group(const struct way *way, uint32_t place, uint32_t other) {
@@ -260,19 +267,6 @@ static bool counted_keys(const struct way *way, struct split_keys *keys) {
     return true;
 }
 
-/* Pinned keys may part on their way. That was not known when the request's turn was judged, so it can run
- * alone only if it is the first. */
-static void send_unsplit(const struct way *way, uint32_t place, unsigned key_count) {
-    if (likely(key_count == 1 || !router_may_part(&way->client->servers->router, place))) {
-        send_to(way, place);
-        return;
-    }
-    struct way spanning = *way;
-    spanning.places.first = place;
-    spanning.places.spans = way->client->first == NULL || may_pipeline_span(&spanning);
-    send_to(&spanning, place);
-}
-
 static void split(const struct way *way, struct split_keys keys) {
     unsigned count = keys.count;
     must(count > 0);
@@ -289,7 +283,7 @@ static void split(const struct way *way, struct split_keys keys) {
         snprintf(text, sizeof(text), "ERR wrong number of arguments for '%s' command", way->spec->name);
         reply_error(way->client, text);
     } else if (same) {
-        send_unsplit(way, places[0], count);
+        send_to(way, places[0]);
     } else {
         struct slice *timed = NULL;
         if (series_needs_one_time(way->spec, way->argv, way->argc))
@@ -301,7 +295,7 @@ static void split(const struct way *way, struct split_keys keys) {
     if (places != few) mem_free(places);
 }
 
-/* For ROUTE_SPLIT. False: the command goes whole. */
+/* For ROUTE_SPLIT. False: the command cannot be split, or must not. */
 static bool find_split_keys(const struct way *way, struct split_keys *keys) {
     if (way->argc == 2 || unlikely(way->client->thread->conf->atomic_multikey)) return false;
     if (unlikely(way->spec->id == CMD_MSETEX)) return counted_keys(way, keys);
@@ -311,9 +305,24 @@ static bool find_split_keys(const struct way *way, struct split_keys *keys) {
     return true;
 }
 
+/* Leaves the way without places unless one server of a deployment can run the whole command. */
+static void locate_on_one_shard(struct way *way, struct split_keys keys) {
+    struct servers *s = way->client->servers;
+    struct places p = {PLACE_NONE, false};
+    if (!topology_is_deployment(s->map)) return;
+    for (unsigned i = 0; i < keys.count && p.first != PLACE_CROSS; i++)
+        router_add_place(&s->router, &p, place_of_key(way, way->argv[keys.first + i * keys.step]));
+    const struct upstream *u = p.first < 0 ? NULL : servers_owner(s, (uint32_t)p.first);
+    if (u && !u->declines_halts) way->places = p;
+}
+
+static bool is_split(const struct way *way, struct split_keys *keys) {
+    return way->spec->route == ROUTE_SPLIT && way->places.first == PLACE_NONE && find_split_keys(way, keys);
+}
+
 static void route_split(const struct way *way) {
     struct split_keys keys;
-    if (find_split_keys(way, &keys))
+    if (is_split(way, &keys))
         split(way, keys);
     else
         route_by_keys(way);
@@ -540,13 +549,17 @@ static bool goes_whole(const struct way *way) {
     switch (way->spec->route) {
     case ROUTE_ONE_SLOT: return true;
     case ROUTE_PRIVATE: return way->spec->route_kind != ROUTE_KIND_SUBSCRIPTION;
-    case ROUTE_SPLIT: return is_queued(way) || !find_split_keys(way, &keys);
+    case ROUTE_SPLIT: return is_queued(way) || !is_split(way, &keys);
     default: return false;
     }
 }
 
 static void locate(struct way *way) {
-    if (unlikely(way->spec->route != ROUTE_ONE_SLOT) && !goes_whole(way)) return;
+    if (unlikely(way->spec->route != ROUTE_ONE_SLOT) && !goes_whole(way)) {
+        struct split_keys keys;
+        if (is_split(way, &keys)) locate_on_one_shard(way, keys);
+        return;
+    }
     int single =
         unlikely(way->spec->route == ROUTE_SPLIT) && way->argc == 2 ? 1 : command_key_single(way->spec);
     if (likely(single && single < way->argc) && likely(way->spec->id != CMD_SORT_RO))
@@ -571,7 +584,7 @@ static bool may_pipeline_span(const struct way *way) {
 
 /* Only a TS.MADD that is split gets its time here. */
 static bool takes_proxy_time(const struct way *way) {
-    if (!series_needs_one_time(way->spec, way->argv, way->argc)) return false;
+    if (way->places.first >= 0 || !series_needs_one_time(way->spec, way->argv, way->argc)) return false;
     uint32_t first = place_of_key(way, way->argv[1]);
     for (int i = 4; i < way->argc; i += 3)
         if (!same_group(way, first, place_of_key(way, way->argv[i]))) return true;
@@ -688,7 +701,7 @@ static void describe(struct way *way) {
 /* Whether it could be sent later just as now. */
 static bool may_be_held(const struct way *way) {
     const struct client *c = way->client;
-    if (c->servers->router.is_pool || way->places.spans) return false;
+    if (c->servers->router.is_pool || (way->places.spans && way->spec->route != ROUTE_SPLIT)) return false;
     if (way->footprint.effects & (EFFECT(UNNAMED_KEYS) | EFFECTS_LINKED)) return false;
     if (way->spec->route == ROUTE_PRIVATE && !(way->spec->id == CMD_EXEC && transaction_may_be_held(c)))
         return false;
@@ -704,7 +717,7 @@ static bool joins_held(struct way *way) {
     const struct client *c = way->client;
     const struct footprint *f = &way->footprint;
     struct split_keys keys;
-    if (f->slot >= 0) {
+    if (f->slot >= 0 && !way->places.spans) {
         way->is_held |= held_precedes(c, f, (uint32_t)f->slot);
         return true;
     }

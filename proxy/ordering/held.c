@@ -85,8 +85,8 @@ static void note_replacement(struct held *held, const struct request *r, struct 
     struct held_request *last = request_at(held->requests.prev);
     bool fills = r->spec->flags & COMMAND_DENYOOM &&
                  (!(r->spec->acl & ACL_STRING) || (r->spec->id == CMD_SET && argc == 3));
-    if (!fills || last->whole->next != r || last->footprint.effects != EFFECT(DELETION) ||
-        upstream_hash(key) != held->deleted_key)
+    if (!fills || last->whole->next != r || last->whole->spans ||
+        last->footprint.effects != EFFECT(DELETION) || upstream_hash(key) != held->deleted_key)
         return;
     held->alternation = held->before_last;
     last->footprint.effects = EFFECT(WRITE);
@@ -140,10 +140,17 @@ void held_add(struct request *r, const struct footprint *f, const struct slice *
               struct slice text) {
     struct client *c = r->client;
     must(argc > 1);
-    if (c->held) note_replacement(c->held, r, argv[1], argc);
+    if (c->held && !r->spans) note_replacement(c->held, r, argv[1], argc);
     r->flags |= REQUEST_SENT;
     append(r, f, r->place, text)->owner = r;
     if (f->effects & EFFECT(DELETION)) c->held->deleted_key = upstream_hash(argv[1]);
+}
+
+static void ignore_turn(void *owner, const char *error) {}
+
+void held_add_place(struct request *r, const struct footprint *f, uint32_t place) {
+    must(r->spans);
+    append(r, f, place, SLICE(""))->resume = ignore_turn;
 }
 
 void held_add_part(struct request *part, const struct footprint *f, struct slice text) {
@@ -224,7 +231,8 @@ static bool must_stay(const struct client *c, const struct held_request *h, cons
            flight_passed(sent, c->servers->map, f->overlaps, f->slot);
 }
 
-/* While requests may be on their way to another server, a held one waits for all that were sent before it. */
+/* While requests may be on their way to another server, a held one waits for all that were sent before it.
+ * The slots of one request may have parted then, so it runs alone. */
 static void take_due(struct client *c, struct link *due) {
     struct held *held = c->held;
     bool is_settled = order_via(c) == VIA_SHARED && c->clients->probes->count == 0, is_stopped = false;
@@ -232,15 +240,17 @@ static void take_due(struct client *c, struct link *due) {
     struct link *next = held->requests.next;
     struct summary staying = {0};
     unsigned stays_in_row = 0;
-    for (const struct request *r = c->first; next != &held->requests; r = r->next) {
+    for (struct request *r = c->first; next != &held->requests; r = r->next) {
         if (r->flags & REQUEST_ANSWERED) continue;
         struct link *first = next;
         bool stays = false;
         for (; next != &held->requests && request_at(next)->whole == r; next = next->next) {
-            is_stopped |= !is_settled && r != c->first && probe_pending(c->clients, request_at(next)->place);
+            is_stopped |= !is_settled && r != c->first &&
+                          (r->spans || probe_pending(c->clients, request_at(next)->place));
             stays = stays || is_stopped || must_stay(c, request_at(next), &staying, &sent);
         }
-        is_stopped |= !is_settled && first == next;
+        if (!is_settled && r->spans && first != next && !stays) r->flags |= REQUEST_RUNS_ALONE;
+        is_stopped |= !is_settled && (first == next || r->spans);
         if (first != next) stays_in_row = stays ? stays_in_row + 1 : 0;
         if (stays_in_row > STAYS_IN_ROW_MAX) return;
         while (first != next) {

@@ -7,8 +7,8 @@
  * That holds for a pipeline with many signals. While there are only a few, no request passes a held one.
  *
  * Later requests for its slots are always held behind it. A request can be held, or can pass a held one, if
- * it has one slot or is split by slot. It waits only for older requests, as detours and probes do, so there
- * is no deadlock. */
+ * it has one slot or could be split by slot. It waits only for older requests, as detours and probes do, so
+ * there is no deadlock. */
 #ifndef TORC_PROXY_HELD_H
 #define TORC_PROXY_HELD_H
 
@@ -23,6 +23,8 @@ bool held_precedes(const struct client *c, const struct footprint *f, uint32_t p
 /* These hold the last request of a client's queue. `text` is copied. */
 void held_add(struct request *r, const struct footprint *f, const struct slice *argv, int argc,
               struct slice text);
+/* Before held_add, for each further slot of a request that spans several. */
+void held_add_place(struct request *r, const struct footprint *f, uint32_t place);
 /* All parts of a request must be added, and they leave together. */
 void held_add_part(struct request *part, const struct footprint *f, struct slice text);
 /* For a request that its owner sends. `resume` is called once; with an `error`, it must fail the request. */

@@ -40,6 +40,8 @@ static void on_offer_answered(struct request *r) {
     b->understands[r->part] = is_accepted(b, r->part, buf_slice(&r->reply));
     if (!(r->flags & REQUEST_FAILED) && r->reply.len && r->reply.ptr[0] == '-')
         b->upstream->errors--; /* a refusal, as from Redis, is no fault */
+    if (r->part == VERB_HALT && b->credentials == NULL && !(r->flags & REQUEST_FAILED))
+        b->upstream->declines_halts = !b->understands[VERB_HALT];
     if (r->part == VERB_WATCHER && b->understands[VERB_WATCHER])
         buf_append(&b->watch_token, r->reply.ptr + 1, r->reply.len - 3);
     if ((r->part == VERB_HALT || r->part == VERB_MEMORY) && b->state == BACKEND_UP)

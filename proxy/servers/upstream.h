@@ -115,6 +115,7 @@ struct upstream {
     struct backend *push_conn; /* the connection for subscriptions, or NULL */
     bool gossips;              /* it forwards published messages to other servers (subscriptions.c) */
     bool share_warned;         /* the log has said that it does not check scripts */
+    bool declines_halts;       /* so it may refuse requests for several slots too */
     bool closing;              /* its connections are closing, and it is freed after them */
     int64_t down_until_us;     /* 0: not known to be down */
     unsigned failures;         /* consecutive failed connection attempts */

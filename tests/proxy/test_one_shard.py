@@ -86,6 +86,23 @@ def test_a_single_group_through_a_failover(sandbox, options):
     assert_as_one_server(sandbox, deployment.proxy, commands)
 
 
+@pytest.mark.parametrize("groups", [{"one": 1}, {"one": 1, "two": 1}], ids=len)
+def test_a_command_for_one_shard_arrives_whole(sandbox, groups):
+    """With two shards, the deletion is held behind a write for the other one."""
+    deployment = deploy(sandbox, groups)
+    commands = [("MSET", A, 1, B, 2), ("MGET", A, B), ("MSETEX", 2, C, 3, D, 4, "EX", 100), ("EXISTS", A, C), ("TOUCH", B, D),
+                ("SET", THERE[0], 1), ("DEL", A, B), ("SET", B, 5), ("UNLINK", C, D), ("MGET", A, B, C), ("MSET", A, 1, B)]
+    monitor = deployment.primary("one").connect()
+    monitor.run("MONITOR")
+    assert_as_one_server(sandbox, deployment.proxy, commands)
+    deployment.proxy.run("GET", HERE[5])
+    lines = itertools.takewhile(lambda line: HERE[5].encode() not in line, iter(monitor.read, None))
+    seen = [line.partition(b"] ")[2].decode().replace('"', "").split() for line in lines]
+    expected = [list(map(str, command)) for command in commands[:-1] if THERE[0] not in command]
+    assert [words for words in seen if words in expected] == expected
+    assert deployment.proxy.info("stats")["proxy_split"] == 0
+
+
 @pytest.mark.quick
 def test_servers_without_cluster_mode(sandbox):
     proxy = static_proxy(sandbox, "--pin", "bull:*")

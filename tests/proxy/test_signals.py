@@ -96,16 +96,18 @@ def test_a_signal_does_not_inherit_the_error_of_its_data(sandbox):
 def test_a_pipeline_goes_on_behind_signals(sandbox):
     proxy, slow, _ = start(sandbox, 1)
     c, other = proxy.connect(), proxy.connect()
-    commands = [WRITE, ("SELECT", 0), *3 * [("DEL", LIST), ("PUBLISH", "news", 1), ("RPUSH", LIST, 1)], ("SET", MARK, 1)]
-    with stalled(slow):
-        send(c, commands)
-        wait_until(lambda: other.run("EXISTS", MARK), "the last write has run")
-    for _ in commands:
-        c.read()
+    signals = [WRITE, ("SELECT", 0), *3 * [("DEL", LIST), ("PUBLISH", "news", 1), ("RPUSH", LIST, 1)], ("SET", MARK, 1)]
+    for commands in (signals, [WRITE, *6 * [("DEL", LIST, "{f}other")], ("SET", MARK, 1)]):  # two slots of one shard
+        other.run("DEL", MARK)
+        with stalled(slow):
+            send(c, commands)
+            wait_until(lambda: other.run("EXISTS", MARK), "the last write has run")
+        for _ in commands:
+            c.read()
 
     rng, alone = random.Random(1), sandbox.server().connect()
     forms = [("DEL",), ("RPUSH", 1), ("RPUSH", 2), ("LPOP",), ("LTRIM", 0, 2), ("LRANGE", 0, -1), ("LSET", 0, 3), ("SADD", 1)] * 5
-    commands = [(name, "k%d" % rng.randrange(12), *rest) for name, *rest in rng.choices([*forms, ("EXISTS", "k0")], k=1500)]
+    commands = [(name, "k%d" % rng.randrange(12), *rest) for name, *rest in rng.choices([*forms, ("EXISTS", "k0"), *[("DEL", "k%d" % i) for i in range(4)]], k=1500)]
     assert list(map(str, replies(c, commands))) == list(map(str, replies(alone, commands)))
 
 
