@@ -56,6 +56,8 @@ struct queue_pin queue_pin_read(const struct record *r, unsigned queue) {
         if (state == QUEUE_PIN_STATES || !take_number(&line, &is_automatic) || !take_number(&line, &at_ms) ||
             !take_number(&line, &rest_ms))
             return (struct queue_pin){.state = QUEUE_PIN_MANUAL};
+        /* A sentinel of release 0.5.0 also removes a pin for its size. */
+        if (is_automatic && (state == QUEUE_PIN_FILLING || state == QUEUE_PIN_LARGE)) state = QUEUE_PIN_KEPT;
         return (struct queue_pin){(enum queue_pin_state)state, is_automatic != 0, at_ms, rest_ms};
     }
     return (struct queue_pin){0};

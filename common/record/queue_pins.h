@@ -12,9 +12,8 @@
 #include "common/record/record.h"
 
 #define QUEUE_PINS 2
-/* Clients wait while a pin is removed, so it must stay small enough to move within a few seconds. */
-#define QUEUE_PIN_KEYS_MAX  100000
-#define QUEUE_PIN_BYTES_MAX (128 << 20)
+/* Clients wait while a pin is added, so its keys must be few enough to move within seconds. */
+#define QUEUE_PIN_KEYS_MAX 100000
 /* A server sends this instead of a pin report (pin_change.h), so that the sentinels read its INFO at once. */
 #define QUEUE_PIN_ALERT "direct"
 

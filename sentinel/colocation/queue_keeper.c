@@ -5,10 +5,9 @@
 #include "sentinel/colocation/queue_rules.h"
 #include <sys/param.h>
 
-struct step {
-    struct queue_pin line;
-    uint64_t wait_ms;
-};
+/* How long clients may wait for the copy. These leave time for the switch within a proxy's timeout. */
+#define ADD_WAIT_MS    2000
+#define REMOVE_WAIT_MS 3000
 
 static struct slice info_of(const struct measurement *m, const char *id) {
     const struct server *s = monitored_find(m->monitored, id);
@@ -28,12 +27,10 @@ static void read_group(const struct measurement *m, const struct record_group *g
     }
     struct slice info = info_of(m, g->primary);
     f->largest_shard_keys = MAX(f->largest_shard_keys, (uint64_t)info_text_key_count(info));
-    f->keys += number_of(info, "queue_pin_keys", queue);
-    f->bytes += number_of(info, "queue_pin_bytes", queue);
 }
 
 static bool next_step(const struct measurement *m, const struct clients *clients, bool may_move,
-                      unsigned queue, struct step *next) {
+                      unsigned queue, struct queue_pin *next) {
     const struct record *r = controller_record(m->monitored->controller);
     struct queue_facts f = {.may_move = may_move,
                             .wall_ms = (uint64_t)io_wall_us(m->monitored->watch.io) / 1000};
@@ -48,46 +45,45 @@ static bool next_step(const struct measurement *m, const struct clients *clients
     f.has_older_proxy = clients_proxy_without_queue_pins(clients) != NULL;
     for (unsigned i = 0; i < r->group_count; i++)
         if (r->groups[i].slots) read_group(m, &r->groups[i], queue, &f);
-    bool is_due = queue_rules_next(r, queue, &f, &next->line);
-    if (is_due) next->wait_ms = queue_rules_wait_ms(r, queue, shards, next->line);
+    bool is_due = queue_rules_next(r, queue, &f, next);
     mem_free(shards);
     return is_due;
 }
 
 /* Returns QUEUE_PINS if no step is due. A new change replaces the outcome of the last, so it comes second. */
 static unsigned next_queue(const struct measurement *m, const struct clients *clients, bool may_move,
-                           struct step *next) {
+                           struct queue_pin *next) {
     unsigned found = QUEUE_PINS;
     for (unsigned queue = 0; queue < QUEUE_PINS; queue++) {
-        struct step step;
+        struct queue_pin step;
         if (!next_step(m, clients, may_move, queue, &step)) continue;
         *next = step;
         found = queue;
-        if (step.line.rest_ms == 0) break;
+        if (step.rest_ms == 0) break;
     }
     return found;
 }
 
 bool queue_keeper_is_due(const struct measurement *m, const struct clients *clients, bool may_move) {
-    return next_queue(m, clients, may_move, &(struct step){0}) < QUEUE_PINS;
+    return next_queue(m, clients, may_move, &(struct queue_pin){0}) < QUEUE_PINS;
 }
 
 bool queue_keeper_step(const struct measurement *m, const struct clients *clients, bool may_move,
                        struct record *r, struct buf *why) {
-    struct step next = {0};
+    struct queue_pin next = {0};
     unsigned queue = next_queue(m, clients, may_move, &next);
     if (queue == QUEUE_PINS) return false;
     struct pin_change change = {.id = rng_next(m->monitored->rng) >> 3 << 2 | 2,
-                                .removes = next.line.state != QUEUE_PIN_ADDING,
+                                .removes = next.state != QUEUE_PIN_ADDING,
                                 .pin = queue_pin_of(queue),
-                                .wait_ms = next.wait_ms};
-    if (next.line.rest_ms == 0)
+                                .wait_ms = next.state == QUEUE_PIN_ADDING ? ADD_WAIT_MS : REMOVE_WAIT_MS};
+    if (next.rest_ms == 0)
         r->version++;
     else if (!controller_pins_begin(m->monitored->controller, r, &change, why))
         return false;
     else
         log_notice(m->monitored->watch.log, "%s %s, because %s", change.removes ? "Unpinning" : "Pinning",
-                   change.pin.name, queue_pin_reason(next.line.state));
-    queue_pin_write(r, queue, next.line);
+                   change.pin.name, queue_pin_reason(next.state));
+    queue_pin_write(r, queue, next);
     return true;
 }

@@ -1,5 +1,5 @@
-/*      unused ─► adding ─► kept ─► a reason, still automatic ─► the pin is removed ─► a rest ─► adding
- *                   └─ refused ─────────────────────────────────────────────────────────┘
+/*      unused ─► adding ─► kept ─► off or direct, still automatic ─► the pin is removed
+ *                   └─ refused ─► a rest ─► adding
  *
  * An operator's change of the pin leads from any state to `manual`, which is final. */
 #include "sentinel/colocation/queue_rules.h"
@@ -14,14 +14,7 @@
 #define REST_MS_MIN       5000    /* after a removal that has failed */
 #define REST_MS_MAX       3600000
 #define FAILED_REST_MS    600000
-/* A backlog goes on growing until the pin is gone, and no pin changes while a server is down. */
-#define ROOM_TO_ADD  (4 * (uint64_t)QUEUE_PIN_BYTES_MAX)
-#define ROOM_TO_KEEP (3 * (uint64_t)QUEUE_PIN_BYTES_MAX)
-/* These leave time for the switch within a proxy's timeout. */
-#define ADD_WAIT_MS    2000
-#define REMOVE_WAIT_MS 3000
-/* A rare long wait is better than a shard that refuses writes or evicts jobs for good. */
-#define URGENT_WAIT_MS 60000
+#define ROOM_TO_ADD       ((uint64_t)512 << 20) /* for a backlog */
 
 /* The record's latest change if it is about this pin, or NULL. */
 static const struct pin_change *change_of(const struct record *r, const struct pin *pin) {
@@ -88,24 +81,11 @@ static bool should_add(const struct record *r, unsigned queue, const struct queu
 
 /* --- removing --- */
 
-static bool is_filling(const struct record *r, const struct shard_facts *shards, uint16_t owner) {
-    for (unsigned group = 0; owner != SLOT_MAP_NONE && group < r->group_count; group++)
-        if (placement_can_take(r, shards, group) &&
-            shard_is_filling(shard_fill(&shards[owner]), shard_fill(&shards[group])))
-            return true;
-    return false;
-}
-
-static enum queue_pin_state judge(const struct record *r, const struct pin *pin, struct queue_pin line,
+static enum queue_pin_state judge(const struct record *r, struct queue_pin line,
                                   const struct queue_facts *f) {
     if (line.state == QUEUE_PIN_UNUSED || line.state == QUEUE_PIN_MANUAL) return line.state;
     if (!colocation_is_on(&r->colocation)) return QUEUE_PIN_OFF;
-    if (line.is_automatic && f->has_direct_client) return QUEUE_PIN_DIRECT;
-    if (line.state != QUEUE_PIN_KEPT) return line.state;
-    uint16_t owner = r->owner[pin->slot];
-    if (is_filling(r, f->shards, owner) || !has_room(f->shards, owner, ROOM_TO_KEEP))
-        return QUEUE_PIN_FILLING;
-    return f->keys > QUEUE_PIN_KEYS_MAX || f->bytes > QUEUE_PIN_BYTES_MAX ? QUEUE_PIN_LARGE : QUEUE_PIN_KEPT;
+    return line.is_automatic && f->has_direct_client ? QUEUE_PIN_DIRECT : line.state;
 }
 
 /* Clients wait in each attempt, so the attempts become rarer. Returns 0 during the rest between two. */
@@ -114,20 +94,12 @@ static uint64_t next_rest_ms(struct queue_pin line, uint64_t wall_ms) {
     return wall_ms > line.at_ms + line.rest_ms ? MIN(4 * line.rest_ms, REST_MS_MAX) : 0;
 }
 
-uint64_t queue_rules_wait_ms(const struct record *r, unsigned queue, const struct shard_facts *shards,
-                             struct queue_pin next) {
-    if (next.state == QUEUE_PIN_ADDING) return ADD_WAIT_MS;
-    bool is_rare = next.rest_ms >= 5 * (uint64_t)URGENT_WAIT_MS;
-    return is_rare && is_filling(r, shards, r->owner[queue_pin_of(queue).slot]) ? URGENT_WAIT_MS
-                                                                                : REMOVE_WAIT_MS;
-}
-
 bool queue_rules_next(const struct record *r, unsigned queue, const struct queue_facts *facts,
                       struct queue_pin *next) {
     if (r->owner == NULL || pin_change_is_active(&r->pin_change)) return false;
     struct pin pin = queue_pin_of(queue);
     struct queue_pin old = queue_pin_read(r, queue), line = follow_pins(r, &pin, old);
-    line.state = judge(r, &pin, line, facts);
+    line.state = judge(r, line, facts);
     *next = (struct queue_pin){line.state, line.is_automatic, facts->wall_ms, 0};
     if (line.state != old.state || line.is_automatic != old.is_automatic) return true;
     if (!facts->may_move || line.state == QUEUE_PIN_KEPT || has_operation(r, facts)) return false;

@@ -8,7 +8,6 @@
 struct queue_facts {
     const struct shard_facts *shards; /* borrowed; for each group */
     uint64_t crossings;               /* on all shards, in the last one to two minutes */
-    uint64_t keys, bytes;             /* in the pin's slot; the bytes are an estimate */
     uint64_t largest_shard_keys;
     bool has_direct_client;
     bool has_older_server; /* or one that has not answered yet */
@@ -20,8 +19,5 @@ struct queue_facts {
 /* Returns false if nothing is due. If *next has a `rest_ms`, a change of the pin must begin with it. */
 bool queue_rules_next(const struct record *r, unsigned queue, const struct queue_facts *facts,
                       struct queue_pin *next);
-/* How long clients may wait for the copy of that change. */
-uint64_t queue_rules_wait_ms(const struct record *r, unsigned queue, const struct shard_facts *shards,
-                             struct queue_pin next);
 
 #endif

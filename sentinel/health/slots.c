@@ -1,7 +1,9 @@
 /* Checks that every slot has one owner, that no primary holds keys in the slots of others, and that slot
  * moves and transactions across shards make progress. */
+#include "common/base/mem.h"
 #include "common/metrics/info_text.h"
 #include "common/record/queue_pins.h"
+#include "sentinel/colocation/measurement.h"
 #include "sentinel/health/health.h"
 
 #define STUCK_MS 2000 /* from then on, servers refuse commands that need the lock */
@@ -19,11 +21,40 @@ void check_slot_owners(const struct health *h, struct findings *out) {
         first);
 }
 
-static void check_queue_pins(const struct record *r, struct findings *out) {
+static bool has_filling_shard(const struct health *h, const struct pin *pin) {
+    const struct record *r = h->record;
+    uint16_t owner = r->owner ? r->owner[pin->slot] : SLOT_MAP_NONE;
+    struct shard_facts *shards = mem_alloc((r->group_count + 1) * sizeof(*shards));
+    bool is_filling = false;
+    measurement_read_monitoring(&(struct measurement){.monitored = h->monitored}, shards);
+    for (unsigned group = 0; owner != SLOT_MAP_NONE && group < r->group_count; group++)
+        is_filling |= placement_can_take(r, shards, group) &&
+                      shard_is_filling(shard_fill(&shards[owner]), shard_fill(&shards[group]));
+    mem_free(shards);
+    return is_filling;
+}
+
+static void advise_unpin(const struct record *r, const struct pin *pin, struct findings *out) {
+    const char *group = r->groups[r->owner[pin->slot]].name;
+    findings_add(
+        out, FINDING_NOTICE, group,
+        "%s is filling up while another shard has room, and the automatic pin %s keeps a job queue there.",
+        group, pin->name);
+    findings_fix(
+        out,
+        "Let the queue delete its finished jobs, or give the shard more memory. Or spread the queue, "
+        "whose jobs then cost more: torc-ctl unpin '%s' --max-wait 60",
+        pin->name);
+}
+
+static void check_queue_pins(const struct health *h, struct findings *out) {
+    const struct record *r = h->record;
     for (unsigned queue = 0; queue < QUEUE_PINS; queue++) {
         struct pin pin = queue_pin_of(queue);
         enum queue_pin_state state = queue_pin_read(r, queue).state;
-        if (state <= QUEUE_PIN_KEPT || !queue_pin_is_automatic(r, &pin)) continue;
+        if (!queue_pin_is_automatic(r, &pin)) continue;
+        if (state == QUEUE_PIN_KEPT && has_filling_shard(h, &pin)) advise_unpin(r, &pin, out);
+        if (state <= QUEUE_PIN_KEPT) continue;
         findings_add(out, FINDING_NOTICE, NULL, "The automatic pin %s is yet to be removed, because %s.",
                      pin.name, queue_pin_reason(state));
         findings_fix(out,
@@ -36,7 +67,7 @@ static void check_queue_pins(const struct record *r, struct findings *out) {
 void check_plan(const struct health *h, struct findings *out) {
     const struct move_plan *p = &h->record->plan;
     struct buf why = {0};
-    check_queue_pins(h->record, out);
+    check_queue_pins(h, out);
     if (controller_plan_is_stuck(h->controller, &why)) {
         /* The target of a committed move holds its clients' commands until it has the keys. */
         bool unserved = h->record->move.state == MOVE_MOVED &&

@@ -1,8 +1,9 @@
-"""The sentinels pin the prefix of a job queue by themselves, and give the pin up. tests/applications has the real libraries."""
+"""The sentinels pin the prefix of a job queue by themselves. tests/applications has the real libraries."""
 import itertools
 import json
 import os
 import re
+import threading
 
 import pytest
 import redis.cluster
@@ -260,26 +261,35 @@ def test_keys_with_hash_tags_stay_where_they_are(deployment):
     assert not pins(deployment)
 
 
-def test_the_pin_ends_before_its_shard_is_full(deployment):
+def test_check_advises_unpin_before_the_shard_is_full(deployment):
     gather(deployment)
     home, client = deployment.primary(group_of(deployment, "bull:")), deployment.proxy.client()
     keys = ["bull:large:%d" % i for i in range(1000)]
     for key in keys:
         client.set(key, os.urandom(20000))
+    assert "is filling up" not in deployment.ctl("check").output
     deployment.order("config", "set", "maxmemory", int(home.info("memory")["used_memory"] / 0.8))
-    wait_for(deployment, "filling")
+    wait_until(lambda: "torc-ctl unpin 'bull:*' --max-wait 60" in deployment.ctl("check").output, "check gives advice", 60)
+    assert pins(deployment) == ["bull:*"]
+    deployment.order("unpin", "bull:*", "--max-wait", 60)
     assert not pins(deployment) and client.exists(*keys) == len(keys)
 
 
-@pytest.mark.soak
-def test_the_pin_ends_while_its_keys_can_still_move(deployment):
+def test_a_change_holds_no_script_that_declares_other_keys(deployment):
+    """A paused shard keeps the change in its copy."""
+    home = deployment.primary(group_of(deployment, "bull:"))
+    other, key = deployment.primary(other_group(deployment)), key_on(deployment, other_group(deployment))
     gather(deployment)
-    client = deployment.proxy.client()
-    before = client.dbsize()
-    for batch in range(10):
-        client.eval("for i = 1, 10000 do redis.call('SET', KEYS[1] .. i, i) end", 1, "bull:%d:" % batch)
-    wait_for(deployment, "large")
-    assert client.dbsize() == before + 100000
+    home.run("CLIENT", "PAUSE", 60000, "WRITE")
+    unpin = threading.Thread(target=deployment.order, args=("unpin", "bull:*", "--max-wait", 60))
+    unpin.start()
+    wait_until(lambda: other.info("cluster")["pin_move_stage"] == "copy", "the removal has begun")
+    assert deployment.proxy.run("EVAL", "return redis.call('INCR', KEYS[1])", 1, key) == 1
+    assert other.info("cluster")["pin_move_stage"] == "copy"
+    home.run("CLIENT", "UNPAUSE")
+    unpin.join()
+    assert not pins(deployment)
+    assert_jobs(deployment)
 
 
 def test_the_size_of_a_pin_is_that_of_its_own_keys(deployment):

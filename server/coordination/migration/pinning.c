@@ -6,6 +6,7 @@
 #include "common/commands/across.h"
 #include "common/commands/databases.h"
 #include "common/record/words.h"
+#include "server/exec/trials.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/state/txn_records.h"
@@ -23,18 +24,19 @@ static bool changes_slot(const struct pinning *p, const struct database *db, str
 }
 
 /* These may use keys that they do not name. A script cannot wait once it has begun. */
-static bool may_use_any_key(const struct command_spec *spec) {
+static bool may_use_any_key(const struct pinning *p, const struct command_spec *spec,
+                            const struct slice *argv) {
     return spec->across->writes_all_keys || spec->across->has_patterns || spec->across->database_at ||
            spec->id == CMD_KEYS || spec->route_kind == ROUTE_KIND_CURSOR || spec->id == CMD_CLUSTERSCAN ||
            spec->id == CMD__FT_PARTIAL || spec->route_kind == ROUTE_KIND_SERIES ||
-           ((spec->acl & ACL_SCRIPTING) && (spec->key_spec_count || spec->extractor));
+           exec_may_use_undeclared_keys(p->parts->exec, spec, argv);
 }
 
 static bool holds_command(void *owner, const struct database *db, const struct command_spec *spec,
                           const struct slice *argv, int argc) {
     const struct pinning *p = owner;
     bool held = false;
-    if (p->mover.step.hold && may_use_any_key(spec)) return true;
+    if (p->mover.step.hold && may_use_any_key(p, spec, argv)) return true;
     if (p->changing && spec->across->database_at && pins_may_differ(db->pins, &p->wanted, SLICE("")))
         return true;
     if (spec->id == CMD_SWAPDB) return true;

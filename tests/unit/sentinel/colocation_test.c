@@ -431,17 +431,17 @@ static void test_a_queue_rests_between_changes(void **state) {
     }
     struct pin pin = queue_pin_of(0);
     pins_toggle(&record.pins, &pin);
-    queue_pin_write(&record, 0, (struct queue_pin){QUEUE_PIN_LARGE, true, f.wall_ms, 4000});
+    queue_pin_write(&record, 0, (struct queue_pin){QUEUE_PIN_DIRECT, true, f.wall_ms, 4000});
     assert_false(queue_change_ms(&f));
     f.wall_ms += 60000;
     assert_int_equal(queue_change_ms(&f), 16000);
 }
 
-static void test_a_pin_needs_room_for_a_backlog(void **state) {
+static void test_a_pin_needs_room_only_to_be_added(void **state) {
     static const struct {
         uint64_t limit_mb;
-        bool is_added, is_kept;
-    } rows[] = {{32, false, false}, {380, false, false}, {500, false, true}, {520, true, true}};
+        bool is_added;
+    } rows[] = {{32, false}, {500, false}, {520, true}};
     struct queue_facts f = {shards, .crossings = 300, .may_move = true};
     struct pin pin = queue_pin_of(0);
     for (size_t i = 0; i < sizeof(rows) / sizeof(*rows); i++) {
@@ -450,21 +450,13 @@ static void test_a_pin_needs_room_for_a_backlog(void **state) {
         queue_pin_write(&record, 0, (struct queue_pin){0});
         assert_int_equal(queue_change_ms(&f) != 0, rows[i].is_added);
         pins_toggle(&record.pins, &pin);
-        queue_pin_write(&record, 0, (struct queue_pin){QUEUE_PIN_KEPT, .is_automatic = true});
-        assert_int_equal(!queue_rules_next(&record, 0, &f, &(struct queue_pin){0}), rows[i].is_kept);
+        const enum queue_pin_state states[] = {QUEUE_PIN_KEPT, QUEUE_PIN_FILLING,
+                                               QUEUE_PIN_LARGE}; /* also of 0.5.0 */
+        for (size_t k = 0; k < sizeof(states) / sizeof(*states); k++) {
+            queue_pin_write(&record, 0, (struct queue_pin){states[k], .is_automatic = true});
+            assert_false(queue_rules_next(&record, 0, &f, &(struct queue_pin){0}));
+        }
         pins_toggle(&record.pins, &pin);
-    }
-}
-
-static void test_clients_wait_long_only_to_save_a_filling_shard(void **state) {
-    static const struct {
-        uint64_t used_mb, rest_ms, wait_ms;
-    } rows[] = {{10, 5000, 3000}, {10, 320000, 3000}, {90, 80000, 3000}, {90, 320000, 60000}};
-    for (size_t i = 0; i < sizeof(rows) / sizeof(*rows); i++) {
-        struct queue_pin removal = {QUEUE_PIN_LARGE, true, NOW_MS, rows[i].rest_ms};
-        shards[record.owner[queue_pin_of(0).slot]] =
-            (struct shard_facts){.memory.used = rows[i].used_mb * MB, .memory.limit = 100 * MB};
-        assert_int_equal(queue_rules_wait_ms(&record, 0, shards, removal), rows[i].wait_ms);
     }
 }
 
@@ -489,8 +481,7 @@ int main(void) {
                                        TEST(test_many_pairs_spread),
                                        TEST(test_a_queue_is_pinned_within_the_bounds),
                                        TEST(test_a_queue_rests_between_changes),
-                                       TEST(test_a_pin_needs_room_for_a_backlog),
-                                       TEST(test_clients_wait_long_only_to_save_a_filling_shard),
+                                       TEST(test_a_pin_needs_room_only_to_be_added),
                                        TEST(test_a_chain_of_pairs_does_not_pile_up)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
