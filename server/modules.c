@@ -204,7 +204,7 @@ static void register_state(struct server *s) {
     state_register(ks, &resolutions_state, &s->transactions.stuck.resolutions);
     state_register(ks, &receipts_state, s->receipts);
     state_register(ks, &receipt_table_state, &s->inquiries.table);
-    inherited_watches_init(&s->inherited_watches, ks);
+    inherited_watches_init(&s->inherited_watches, ks, s->system.run_id);
     state_register(ks, &search_catalog_state, &s->search.catalog);
     state_register(ks, &search_graphs_state, &s->search.graphs);
     state_register(ks, &search_skipped_keys_state, &s->search.catalog);

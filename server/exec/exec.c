@@ -19,6 +19,7 @@
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/watch.h"
+#include "server/keyspace/state/inherited_watches.h"
 #include <stdio.h>
 
 /* --- life --- */
@@ -317,6 +318,7 @@ static void refuse_as(struct exec *x, struct call *call, const char *error, bool
         x->keyspace->unit.dirty = 0;
     }
     if (call->spec && call->spec->id == CMD_EXEC) {
+        inherited_watches_keep(x->keyspace, s);
         multi_discard(x->keyspace, s);
         bool plain = strncmp(error, "ERR ", 4) == 0; /* only other codes are worth telling */
         if (verbatim)

@@ -17,6 +17,7 @@
 #include "server/keyspace/request/replies.h"
 #include "server/keyspace/request/watch.h"
 #include "server/keyspace/request/working.h"
+#include "server/keyspace/state/inherited_watches.h"
 #include "server/types/string/string.h"
 
 struct queued {
@@ -254,6 +255,7 @@ static void cmd_exec(struct call *call) {
             resp_error(call->reply, "EXECABORT Transaction discarded because of previous errors.");
         else
             resp_null_array(call->reply);
+        inherited_watches_keep(call->keyspace, s);
         multi_discard(call->keyspace, s);
         return;
     }
@@ -267,8 +269,10 @@ static void cmd_exec(struct call *call) {
         unlikely(m->follows_links) && exec_wants_trial(call) && linked_keys_request_may_leave_slot(call);
     s->multi = NULL;
     /* A script, pattern or query that has to wait makes EXEC run again, which needs the watches. */
-    bool keeps_watches = m->scripts ? exec_may_repeat_scripts(x)
-                                    : unlikely(call->keyspace->disk != NULL) && reads_unnamed_keys(m);
+    bool may_wait = m->scripts ? exec_may_repeat_scripts(x)
+                               : unlikely(call->keyspace->disk != NULL) && reads_unnamed_keys(m);
+    /* So does a proxy, if a script or a link turns out to need another shard. */
+    bool keeps_watches = may_wait || ((m->scripts || has_links) && !list_empty(&s->watches));
     if (keeps_watches)
         s->flags &= ~(uint64_t)SESSION_MULTI;
     else
@@ -282,10 +286,9 @@ static void cmd_exec(struct call *call) {
     unit_exec_begin(call->keyspace);
     bool widened =
         keyspace_widen_room(call->keyspace, m->command_flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE));
-    bool on_trial = unlikely(m->scripts || has_links || keeps_watches) && begin_trial(x, call, m, has_links);
+    bool on_trial = unlikely(m->scripts || has_links || may_wait) && begin_trial(x, call, m, has_links);
     /* Scripts and patterns may make room in memory, and a replay's values may not all have fitted. */
-    bool loads_values =
-        unlikely(call->keyspace->disk != NULL) && (keeps_watches || call->flags & CALL_REPLAYED);
+    bool loads_values = unlikely(call->keyspace->disk != NULL) && (may_wait || call->flags & CALL_REPLAYED);
     for (size_t i = 0; i < m->count; i++) {
         struct call queued = queued_call(call, &m->commands[i]);
         /* DEBUG LOADAOF replies later, which fits only at the end of the array. */
@@ -322,6 +325,7 @@ static void cmd_exec(struct call *call) {
         s->flags |= SESSION_MULTI;
         return;
     }
+    if (is_undone) inherited_watches_keep(call->keyspace, s);
     if (keeps_watches) multi_discard(call->keyspace, s);
     free_state(call->keyspace, m);
 }

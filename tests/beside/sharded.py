@@ -40,9 +40,7 @@ def concurrent(request: Request, history: list[Request]) -> Iterator[Request]:
 
 # --- atomic parts ---
 
-def is_judged(request: Request, allowed: Allowed) -> bool:
-    if request.replies is None:
-        return Allowed.MOVE not in allowed or keys_in(request) <= set(request.watched)
+def is_judged(request: Request) -> bool:
     return request.replies is not UNKNOWN or name_of(request) == b"WATCH" or bool(writes_in(request))
 
 
@@ -113,7 +111,7 @@ def order_abandoned(abandoned: Request, users: dict[bytes, list[Request]]) -> No
 
 def ordered_parts(recorded: list[Request], allowed: Allowed) -> list[Request]:
     all_keys = frozenset().union(*map(keys_in, recorded))
-    history = [request for request in recorded if is_judged(request, allowed)]
+    history = [request for request in recorded if is_judged(request)]
     parts = {request: list(filter(keys_in, atomic_parts(request, history, all_keys, allowed))) for request in history}
     pipelines, users = collections.defaultdict(list), collections.defaultdict(list)
     for request in filter(parts.get, history):

@@ -42,7 +42,7 @@ HISTORIES = {
     "half in KEYS": ([BOTH, request("b", 0, 1, "KEYS *", [[b"x"]])], Allowed.ALL_KEYS),
     "stale KEYS": ([BOTH, request("b", 2, 3, "KEYS *", [[b"x"]])], None),
     "survivor of a flush": ([BOTH, request("b", 2, 3, "FLUSHDB", [OK]), request("b", 4, 5, "EXISTS x", [1])], None),
-    "aborted with other keys": (aborted("GET x; INCR y"), Allowed.MOVE),
+    "aborted with other keys": (aborted("GET x; INCR y"), None),
     "aborted without other keys": (aborted("GET x; INCR x"), None),
     "gap": ([request("a", 0, math.inf, "SET x 5"), request("a", 0, math.inf, "INCR x"), request("b", 2, 3, "GET x", [b"1"])], Allowed.CRASH),
     "abandoned at another proxy": ([GIVEN_UP, request("b", 2, 3, "INCR x", [1], entry="two")], Allowed.ABANDONED),

@@ -1,5 +1,6 @@
 """Through a handover or a slot move, EXEC returns null exactly if a watched key has changed."""
 import concurrent.futures
+import contextlib
 import itertools
 import threading
 
@@ -43,6 +44,19 @@ def test_open_watches(sandbox):
         for watcher, key, expected, case in cases:
             assert multi(watcher, ["SET", key, "new"]) == expected, case
             watcher.close()
+
+
+def test_only_an_unwatched_key_moves(sandbox):
+    """The move has ended before WATCH, but the proxy does not know of it yet."""
+    deployment = start_cluster(sandbox, "ab", sentinels=1)
+    watched, other = ("{%s}" % key_on(deployment, "a", name) for name in ("watched", "other"))
+    watcher = deployment.proxy.connect()
+    with contextlib.ExitStack() as later:
+        with deployment.proxy.paused():
+            deployment.order("move", "--slot-of", other, "b")
+            later.enter_context(deployment.sentinels[0].paused())
+        watcher.run("WATCH", watched)
+        assert multi(watcher, ("INCR", other), ("INCR", watched)) == [1, 1]
 
 
 def test_busy_watchers(sandbox):

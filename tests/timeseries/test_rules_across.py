@@ -163,7 +163,7 @@ def test_clients_see_what_a_rule_has_written(sandbox):
     assert direct.run("TS.ADD", source, 20, 4) == 20
     assert multi(other, ("TS.GET", destination)) is None
     assert "on another shard" in answer(direct, ("EVAL", "return redis.call('TS.ADD', KEYS[1], 30, 1)", 1, source))
-    assert any(other.run("WATCH", source) and multi(other, ("TS.ADD", source, 30, 5)) for _ in range(2))
+    assert other.run("WATCH", source) and multi(other, ("TS.ADD", source, 30, 5))
 
     other = deployment.proxy.connect()
     replies(other, [("HELLO", 3), ("CLIENT", "TRACKING", "ON"), ("TS.GET", destination)])

@@ -168,11 +168,8 @@ def test_what_others_see_of_a_script_that_is_undone(sandbox):
     assert connection.run("MGET", a, b) == [None, b"2"]
     assert connection.run("EVAL_RO", "return redis.call('get', ARGV[1])", 1, a, b) == b"2"
 
-    def watched_transaction():
-        connection.run("WATCH", a)
-        return multi(connection, ["INCR", a], ["EVAL", "return redis.call('incr', ARGV[1])", 1, a, b])
-
-    assert wait_until(watched_transaction, "the transaction runs") == [1, 3]
+    connection.run("WATCH", a)
+    assert multi(connection, ["INCR", a], ["EVAL", "return redis.call('incr', ARGV[1])", 1, a, b]) == [1, 3]
     with pytest.raises(ReplyError, match="after 64 attempts.* torc-ctl pin 'fresh:\\*'"):
         connection.run("EVAL", "for i = 1, 40 do local t = redis.call('time') redis.call('set', 'fresh:' .. t[1] .. t[2] .. i, 1) end", 1, a)
     assert connection.run("KEYS", "fresh:*") == []

@@ -188,8 +188,8 @@ void transaction_need_only_shard(struct client *c) {
     c->transaction->needs_only_shard = true;
 }
 
-/* An EXEC whose script was undone has lost its watches, and returns null. Its next attempt must not meet the
- * same fate, so for a while all transactions with watches and scripts go to a coordinator at once. */
+/* An EXEC whose script was undone has to renew its watches, which a server of an older release answers with
+ * null. So for a while all transactions with watches and scripts go to a coordinator at once. */
 static bool scripts_may_cross(const struct client *c, const struct transaction *t) {
     return t->watches && (t->has_scripts || t->follows_links) &&
            io_now_us(c->thread->io) < c->clients->watched_scripts_cross_until_us && !t->needs_only_shard &&
@@ -534,7 +534,7 @@ static void renew_watches(struct thread *thread, struct retry *retry) {
         watches_send(t->watched, t->whole, send_watched, t);
 }
 
-/* An EXEC that has not run has still ended the watches of its connection. */
+/* An EXEC that has not run has still ended the watches of its connection, but its server has kept them. */
 static void repeat_watched(struct transaction *t) {
     struct client *c = t->whole->client;
     if (c == NULL || c->thread->closing) {
@@ -603,7 +603,10 @@ static void exec_done(struct request *r) {
     if (doubts_null(t, buf_slice(&r->reply))) return;
     bool awaits_lock =
         exec_errors_has(&r->reply, ERROR_LOCKED) && outage_waits_for_lock(t->whole, buf_slice(&t->texts));
-    if (t->watched && (moved || t->parted || awaits_lock)) {
+    bool is_not_local = request_has_error(r, ERROR_NOTLOCAL);
+    if (is_not_local && t->watches)
+        t->clients->watched_scripts_cross_until_us = io_now_us(t->clients->thread->io) + CROSSING_US;
+    if (t->watched && (moved || t->parted || awaits_lock || (is_not_local && !t->needs_only_shard))) {
         repeat_watched(t);
         return;
     }
@@ -611,9 +614,6 @@ static void exec_done(struct request *r) {
         await_lock(t);
         return;
     }
-    bool is_not_local = request_has_error(r, ERROR_NOTLOCAL);
-    if (is_not_local && t->watches)
-        t->clients->watched_scripts_cross_until_us = io_now_us(t->clients->thread->io) + CROSSING_US;
     bool parted = (is_not_local || t->parted) && t->whole->client && across_is_possible(t->whole->client);
     bool awaits_turn = parted && !t->watches && !(t->whole->flags & REQUEST_RUNS_ALONE);
     if (awaits_turn)

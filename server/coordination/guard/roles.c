@@ -49,8 +49,7 @@ void guard_fence(struct guard *g) {
         guard_state_change(&g->state, standalone ? GUARD_FENCED_PRIMARY : GUARD_FENCED_REPLICA);
         return;
     }
-    if (g->state == GUARD_PRIMARY)
-        inherited_watches_hand_over(g->parts.keyspace, g->parts.run_id, g->epoch + 1);
+    if (g->state == GUARD_PRIMARY) inherited_watches_hand_over(g->parts.keyspace, g->epoch + 1);
     guard_state_change(&g->state, g->state == GUARD_PRIMARY ? GUARD_FENCED_PRIMARY : GUARD_FENCED_EXPIRED);
     freeze_data(g, true);
     log_notice(g->parts.log, "Epoch %llu is over for this primary: clients wait for the next one",

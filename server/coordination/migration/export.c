@@ -421,8 +421,8 @@ void export_finish(struct export *x) {
     const struct ttl_history *ttls = x->parts->keyspace->ttls;
     if (ttls && x->sends_ttls) ttl_history_each(ttls, &x->move.slots, put_ttls, &x->queue);
     if (x->sends_watches)
-        inherited_watches_export(x->parts->keyspace, x->parts->guard->parts.run_id, &x->parts->keyspace->pins,
-                                 &x->move.slots, put_watch, &x->queue);
+        inherited_watches_export(x->parts->keyspace, &x->parts->keyspace->pins, &x->move.slots, put_watch,
+                                 &x->queue);
     x->finished = true;
 }
 

@@ -156,8 +156,7 @@ static void put_watch(void *queue, const struct state_kind *kind, struct slice i
 /* They come last, because a key may expire or be evicted before it is encoded. */
 static void put_watches(struct pin_export *x) {
     const struct migration_parts *parts = x->survey->parts;
-    inherited_watches_export(parts->keyspace, parts->guard->parts.run_id, &x->survey->after, &x->target_slots,
-                             put_watch, &x->queue);
+    inherited_watches_export(parts->keyspace, &x->survey->after, &x->target_slots, put_watch, &x->queue);
     x->owes_watches = false;
 }
 

@@ -120,8 +120,7 @@ static bool clean(struct pin_mover *m) {
 
 /* Lets a proxy renew the watches that stay here, after it has closed a connection for those that leave. */
 static void keep_watches(const struct pin_mover *m) {
-    inherited_watches_export(m->parts->keyspace, m->parts->guard->parts.run_id, &m->after,
-                             &(struct slot_set){0}, NULL, NULL);
+    inherited_watches_export(m->parts->keyspace, &m->after, &(struct slot_set){0}, NULL, NULL);
 }
 
 /* With the mark, hidden keys of the pin count as copies and are deleted. Those that `torc-ctl slots --force`

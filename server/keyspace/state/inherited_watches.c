@@ -92,6 +92,7 @@ bool inherited_watches_is_unchanged(const struct inherited_watches *w, struct sl
 
 struct collection {
     const char *run_id;
+    const struct session *session; /* if it is only that one's */
     struct map items;
     struct buf text;
 };
@@ -106,8 +107,8 @@ static void collect_watch(void *collection, const struct session *s, int db, str
 }
 
 /* Returns the items of all unchanged watches. The caller frees the map. */
-static struct map collect(const struct inherited_watches *w, const char *run_id) {
-    struct collection c = {.run_id = run_id};
+static struct map collect(const struct inherited_watches *w) {
+    struct collection c = {.run_id = w->run_id};
     struct slice item;
     void *one;
     map_init(&c.items, w->active.seed);
@@ -116,6 +117,28 @@ static struct map collect(const struct inherited_watches *w, const char *run_id)
         if (inherited_watches_is_unchanged(w, item)) add_item(&c.items, item);
     buf_deinit(&c.text);
     return c.items;
+}
+
+/* --- a refused EXEC --- */
+
+static bool collect_own_watch(const void *collection, int db, struct slice key) {
+    struct collection *c = (struct collection *)collection;
+    collect_watch(c, c->session, db, key);
+    return false;
+}
+
+void inherited_watches_keep(struct keyspace *ks, const struct session *s) {
+    struct inherited_watches *w = list_empty(&s->watches) ? NULL : watches_of(ks);
+    if (w == NULL || watch_any_due(ks, s)) return;
+    struct collection c = {.run_id = w->run_id, .session = s};
+    struct slice item;
+    void *unused;
+    map_init(&c.items, w->active.seed);
+    watch_any(s, collect_own_watch, &c);
+    for (size_t cursor = 0; map_next(&c.items, &cursor, &item, &unused);)
+        activate(w, item);
+    map_deinit(&c.items);
+    buf_deinit(&c.text);
 }
 
 /* --- handovers --- */
@@ -140,10 +163,10 @@ static void load(void *owner, struct slice text) {}
 static const struct state_kind kind = {
     .name = NAME, .each = each, .load = load, .clear = clear, .is_never_saved = true, .replay = replay};
 
-void inherited_watches_hand_over(struct keyspace *ks, const char *run_id, uint64_t next_epoch) {
+void inherited_watches_hand_over(struct keyspace *ks, uint64_t next_epoch) {
     const struct inherited_watches *w = watches_of(ks);
     if (w == NULL || ks->paused) return; /* a pause promises that the stream stands still */
-    struct map items = collect(w, run_id);
+    struct map items = collect(w);
     struct buf text = {0};
     struct slice item;
     void *unused;
@@ -172,11 +195,11 @@ void inherited_watches_begin_epoch(struct keyspace *ks, uint64_t epoch) {
 
 /* --- slot moves and changes of pins --- */
 
-void inherited_watches_export(struct keyspace *ks, const char *run_id, const struct pins *pins,
-                              const struct slot_set *slots, state_visitor *visit, void *arg) {
+void inherited_watches_export(struct keyspace *ks, const struct pins *pins, const struct slot_set *slots,
+                              state_visitor *visit, void *arg) {
     struct inherited_watches *w = watches_of(ks);
     if (w == NULL) return;
-    struct map items = collect(w, run_id);
+    struct map items = collect(w);
     struct slice item, key;
     void *unused;
     int db;
@@ -206,8 +229,8 @@ void inherited_watches_end_import(struct keyspace *ks) {
 
 /* --- lifecycle --- */
 
-void inherited_watches_init(struct inherited_watches *w, struct keyspace *ks) {
-    *w = (struct inherited_watches){.keyspace = ks};
+void inherited_watches_init(struct inherited_watches *w, struct keyspace *ks, const char *run_id) {
+    *w = (struct inherited_watches){.keyspace = ks, .run_id = run_id};
     map_init(&w->active, hash_slice(&ks->secret, SLICE(NAME)));
     map_init(&w->pending, w->active.seed);
     state_register(ks, &kind, w);
