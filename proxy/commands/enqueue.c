@@ -11,6 +11,7 @@
 #include "proxy/commands/fanout/publish.h"
 #include "proxy/commands/fanout/series.h"
 #include "proxy/commands/local/himport_command.h"
+#include "proxy/commands/local/local.h"
 #include "proxy/commands/search/route.h"
 #include "proxy/commands/stats/info.h"
 #include "proxy/ordering/scripts.h"
@@ -114,6 +115,8 @@ void enqueue(struct client *c, const struct command_spec *spec, const struct sli
         himport_command_queue(c, &(struct command_words){spec, argv, argc, c->db}, text);
     } else if (spec->id == CMD_INFO && !(argc > 1 && slice_is(argv[1], "shard"))) {
         transaction_queue_amended(c, spec, text, QUEUED_ORDINARY, proxy_info_in_exec);
+    } else if (local_fits_exec(spec)) {
+        transaction_queue_amended(c, spec, text, QUEUED_LOCAL, local_run_in_exec);
     } else if (spec->parent == CMD_PUBSUB && spec->route == ROUTE_ALL_SHARDS) {
         transaction_queue_amended(c, spec, text, QUEUED_ORDINARY, publish_query);
     } else if ((spec->id == CMD_SCRIPT_LOAD || spec->id == CMD_SCRIPT_EXISTS) &&
