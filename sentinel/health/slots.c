@@ -6,7 +6,7 @@
 #include "sentinel/colocation/measurement.h"
 #include "sentinel/health/health.h"
 
-#define STUCK_MS 2000 /* from then on, servers refuse commands that need the lock */
+#define STUCK_MS 2000 /* from then on, servers may refuse commands that need the lock */
 
 void check_slot_owners(const struct health *h, struct findings *out) {
     const struct record *r = h->record;
@@ -170,8 +170,8 @@ void check_transactions(const struct health *h, const struct record_group *g, st
     if (lock_s)
         findings_add(
             out, FINDING_NOT_SERVING, g->name,
-            "A transaction across shards has locked keys of %s for %lld seconds, so their commands fail "
-            "with TRYAGAIN.",
+            "A transaction across shards has locked keys of %s for %lld seconds, so their commands wait, "
+            "or fail with TRYAGAIN.",
             g->name, lock_s);
     else if (commit_s)
         findings_add(out, FINDING_PROBLEM, g->name,

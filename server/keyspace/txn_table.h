@@ -25,8 +25,9 @@ enum txn_record_kind { TXN_LOCK, TXN_COMMIT, TXN_RECORD_KINDS };
 struct txn_record {
     struct link link; /* in the list of its kind, oldest first */
     enum txn_record_kind kind;
-    bool journaled;   /* false: a lock in memory only, which ends with this server's role as primary */
-    int64_t since_ms; /* when this process wrote, replayed or loaded it */
+    bool journaled;    /* false: a lock in memory only, which ends with this server's role as primary */
+    int64_t since_ms;  /* when this process wrote, replayed or loaded it */
+    int64_t worked_ms; /* its age at the latest sign that its transaction is at work */
     struct slice id, payload;
     size_t key_count; /* 0 in a commit record */
     struct txn_key keys[];

@@ -178,6 +178,25 @@ def test_a_participant_of_the_first_release(sandbox, first_release):
         deployment.proxy.connect().run("MSETNX", key_on(deployment, "a"), 1, key_on(deployment, "b"), 1)
 
 
+def test_requests_wait_as_long_as_the_work_before_them_goes_on(sandbox):
+    """A long command at b holds up a transaction, whose lock at a holds up a command and a second transaction."""
+    shards = Shards(sandbox, options=("--enable-debug-command", "yes"))
+    source, union, plain = "{%s}set" % shards.keys[1], shards.b.connect(), shards.a.connect()
+    first, second = shards.coordinator(), shards.coordinator()
+    union.run("SADD", source, *range(600))
+    shards.b.run("DEBUG", "SLICES", "PAUSE")
+    union.send("SUNIONSTORE", source + "2", source)
+    wait_until(lambda: "waiting_for_hold" in shards.b.info("clients"), "the union has begun")
+    send_multi(first, [["INCR", shards.keys[0]], ["SADD", source, "new"], ["INCR", shards.keys[2]]])
+    wait_until(lambda: count(shards.a, "transaction_locks"), "a has locked its key")
+    plain.send("INCR", shards.keys[0])
+    wait_until(lambda: count(shards.a, "transaction_lock_waits"), "the command waits")
+    send_multi(second, [["INCR", shards.keys[0]], ["INCR", shards.keys[2]]])
+    wait_until(lambda: count(shards.a, "transaction_oldest_lock_ms") > 3000, "the lock is older than any timeout")
+    shards.b.run("DEBUG", "SLICES", "ALL")
+    assert [union.read(), first.read(), plain.read(), second.read()] == [600, [1, 1, 1], 2, [3, 2]]
+
+
 def test_a_participant_that_does_not_vote(sandbox):
     """The coordinator gives up after two seconds, and a late PREPARE leaves no lock."""
     shards = Shards(sandbox)

@@ -32,8 +32,8 @@
 #define SURELY_LOCKED_US   (READ_LOCK_MS * 1000 * 2 / 3) /* the rest is for clocks that differ in speed */
 #define ANSWER_US          2000000                       /* for each round of calls */
 #define CONFIRM_US         5000000
-#define DISK_US            2000000 /* a request has so much time left after a wait for a disk */
-#define DISK_STEP_US       250000  /* between two reports of that wait to the proxy */
+#define AFTER_WAIT_US      2000000 /* a request has so much time left after a wait for work */
+#define WAIT_STEP_US       250000  /* between two reports of that wait to the proxy */
 #define RELAY_US           100000
 
 #define TIMEOUT_ERROR "TRYAGAIN The transaction could not get its locks in time. Nothing was executed"
@@ -524,19 +524,20 @@ static bool take_values(struct batch *b, struct slice body) {
     return true;
 }
 
-/* The wait for a disk counts neither against the time to get the locks, nor against the proxy's timeout. */
-static void allow_for_disk(struct batch *b) {
+/* A wait for work that goes on counts neither against the time to get the locks, nor against the proxy's
+ * timeout. */
+static void allow_for_work(struct batch *b) {
     int64_t now = now_us(b->coordinator);
     BATCH_FOR_REQUESTS(r, b) {
-        if (r->deadline_us < now + DISK_US) r->deadline_us = now + DISK_US;
-        request_extend_timeout(r, (now - r->begun_us) / DISK_STEP_US * DISK_STEP_US);
+        if (r->deadline_us < now + AFTER_WAIT_US) r->deadline_us = now + AFTER_WAIT_US;
+        request_extend_timeout(r, (now - r->begun_us) / WAIT_STEP_US * WAIT_STEP_US);
     }
 }
 
 static void take_vote(struct batch *b, const struct message *m) {
     switch (m->type) {
     case MESSAGE_VALUES:
-        if (m->body.len == 0) allow_for_disk(b);
+        if (m->body.len == 0) allow_for_work(b);
         if (!take_values(b, m->body)) break;
         if (first_request(b)->deadline_us < now_us(b->coordinator) + SUPPLY_US)
             first_request(b)->deadline_us = now_us(b->coordinator) + SUPPLY_US;
@@ -670,6 +671,8 @@ void coordinator_take_answer(struct coordinator *c, const struct shard_link *lin
         take_vote(b, m);
     } else if (find_asked(b, link) < b->shard_count) {
         take_answers(b, find_asked(b, link), m);
+    } else if (shard < b->shard_count && m->type == MESSAGE_VALUES) {
+        b->since_us = now_us(c);
     } else if (shard < b->shard_count && (m->type == MESSAGE_APPLIED || m->type == MESSAGE_UNKNOWN)) {
         batch_take_replies(b, shard, m->body);
         take_confirmation(b, shard, m->type == MESSAGE_APPLIED);
@@ -725,7 +728,7 @@ static void check_time(struct coordinator *c, struct batch *b) {
     if (b->since_us == 0) b->since_us = now_us(c);
     int64_t extra_us = first ? work_extra_us(first->work) : 0;
     int64_t age_us = now_us(c) - b->since_us - extra_us;
-    if (b->stage == BATCH_QUEUED && lock_request_awaits_disk(&b->turn)) allow_for_disk(b);
+    if (b->stage == BATCH_QUEUED && lock_request_awaits_work(&b->turn)) allow_for_work(b);
     if (b->stage == BATCH_QUEUED && first->is_out_of_order &&
         key_list_has_lock(&b->own_keys, c->parts->keyspace)) {
         avoid_deadlock(b);
@@ -792,6 +795,8 @@ static bool is_running_or_recorded(const struct coordinator *c, struct slice id)
 
 /* The answer waits for the journal: until then, a server that has the commit record might still take over. */
 void coordinator_take_inquiry(struct coordinator *c, struct shard_peer *peer, struct slice id) {
+    const struct batch *b = map_get(&c->by_id, id);
+    if (b && b->stage <= BATCH_LOADING) peer_send(peer, &(struct message){.type = MESSAGE_WORKING, .id = id});
     if (!may_answer_inquiry(c, id) || is_running_or_recorded(c, id)) return;
     LIST_EACH(const struct denial, d, &c->denials, link) {
         if (d->peer == peer && slice_eq(buf_slice(&d->id), id)) return;

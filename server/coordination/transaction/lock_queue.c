@@ -20,11 +20,13 @@
 #include "server/keyspace/disk/room.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/memory/budget/budget.h"
+#include "server/value/in_use.h"
 #include <inttypes.h>
 
 #define EARMARK_BITS     16384
 #define LOCKED_KEY_BYTES 224   /* in its lock and the index, besides its name */
 #define RECHECK_US       50000 /* locks grow old without an event */
+#define HALT_AGE_MS      3     /* a shared connection waits only for a younger lock */
 #define WOKEN_TURNS_MAX  4     /* a client that does not read its replies may never run its input */
 
 struct lock_waiter {
@@ -34,6 +36,7 @@ struct lock_waiter {
     uint64_t epoch;               /* in which the request came */
     bool counted;
     bool awaits_disk;          /* as of the last scan */
+    bool awaits_work;          /* the same, of another transaction or of a long command */
     struct session *session;   /* borrowed */
     uint64_t woken_turn;       /* in which the session resumed; 0: it is held */
     struct lock_needs needs;   /* a request's keys are borrowed */
@@ -63,6 +66,7 @@ struct lock_queue {
     struct earmarks earmarks;
     struct lock_needs needs; /* of the command that is being dispatched */
     struct io_timer recheck;
+    int64_t recheck_us; /* when that is due */
     size_t booked_bytes;
     struct lock_queue_stats stats;
 };
@@ -129,13 +133,15 @@ void lock_queue_forget_session(void *owner, struct session *s) {
     q->scan_wanted = true;
 }
 
-static void set_recheck(struct lock_queue *q) {
-    struct io *io = q->parts.io;
-    if (!io_timer_is_set(&q->recheck)) io_timer_set(io, &q->recheck, io_now_us(io) + RECHECK_US);
+static void set_recheck(struct lock_queue *q, bool may_halt) {
+    int64_t due_us = io_now_us(q->parts.io) + (may_halt ? HALT_AGE_MS * 1000 : RECHECK_US);
+    if (io_timer_is_set(&q->recheck) && q->recheck_us <= due_us) return;
+    q->recheck_us = due_us;
+    io_timer_set(q->parts.io, &q->recheck, due_us);
 }
 
 static bool must_halt(const struct lock_queue *q, const struct session *s, const struct txn_record *lock) {
-    return exec_may_halt(s) && q->keyspace->now_ms - lock->since_ms >= HALT_AFTER_MS;
+    return exec_may_halt(s) && q->keyspace->now_ms - lock->since_ms >= HALT_AGE_MS;
 }
 
 static struct exec_verdict hold_if_locked(void *owner, struct call *call) {
@@ -144,7 +150,7 @@ static struct exec_verdict hold_if_locked(void *owner, struct call *call) {
     const struct txn_record *lock = lock_needs_blocker(&q->needs, q->keyspace);
     if (lock == NULL) return EXEC_PASS;
     if (call->flags & CALL_PROBE) return EXEC_HOLD;
-    if (txn_record_is_stuck(q->keyspace, lock)) {
+    if (txn_lock_is_idle(q->keyspace, lock)) {
         if (exec_may_halt(call->session) && exec_halt(call)) return EXEC_TAKE; /* no later one may pass it */
         q->stats.stuck++;
         return exec_refusal(LOCK_STUCK_ERROR);
@@ -158,7 +164,7 @@ static struct exec_verdict hold_if_locked(void *owner, struct call *call) {
     lock_needs_keep(&w->needs);
     map_put(&q->sessions, session_key(&w->session), w);
     q->stats.command_waits++;
-    set_recheck(q);
+    set_recheck(q, exec_may_halt(call->session));
     return EXEC_HOLD;
 }
 
@@ -242,7 +248,7 @@ void lock_queue_set_commit_hold(struct lock_queue *q, bool (*active)(void *owner
 static void visit_session(struct lock_queue *q, struct lock_waiter *w) {
     if (w->woken_turn == 0) {
         const struct txn_record *lock = q->epoch ? lock_needs_blocker(&w->needs, q->keyspace) : NULL;
-        if (lock == NULL || txn_record_is_stuck(q->keyspace, lock) || must_halt(q, w->session, lock)) {
+        if (lock == NULL || txn_lock_is_idle(q->keyspace, lock) || must_halt(q, w->session, lock)) {
             w->woken_turn = q->turn;
             exec_resume_held(w->session);
         }
@@ -251,6 +257,7 @@ static void visit_session(struct lock_queue *q, struct lock_waiter *w) {
         return;
     }
     q->polls |= w->woken_turn != 0;
+    if (w->woken_turn == 0) set_recheck(q, exec_may_halt(w->session));
     earmark(q, &w->needs);
 }
 
@@ -326,20 +333,21 @@ static bool settle_values(struct lock_waiter *w) {
 static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
     struct lock_request *r = w->request;
     const struct txn_record *lock = lock_needs_blocker(&w->needs, q->keyspace);
-    w->awaits_disk = false;
+    w->awaits_disk = w->awaits_work = false;
     if (w->epoch == 0 || w->epoch != primary_epoch(q)) {
         give_turn(q, w, LOCK_NOT_PRIMARY);
-    } else if (lock && txn_record_is_stuck(q->keyspace, lock)) {
+    } else if (lock && txn_lock_is_idle(q->keyspace, lock)) {
         q->stats.stuck++;
         r->error = LOCK_STUCK_ERROR;
         give_turn(q, w, LOCK_REFUSED);
     } else if (lock || (r->purpose == LOCK_TO_PREPARE && is_earmarked(q, r))) {
         q->stats.request_waits += !w->counted;
-        w->counted = true;
+        w->counted = w->awaits_work = true;
         if (w->values.large == NULL) fetch_release(&w->values); /* the lock's holder may need that budget */
         earmark(q, &w->needs);
     } else if (is_held(q, r)) {
         w->awaits_disk = budget_delays(q->keyspace->budget, GROWTH_FETCH);
+        w->awaits_work = entries_in_use.count != 0;
         if (w->values.large && !w->awaits_disk) fetch_release(&w->values); /* others may have its turn */
         q->polls = true;
     } else if (settle_values(w)) {
@@ -350,8 +358,9 @@ static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
     }
 }
 
-bool lock_request_awaits_disk(const struct lock_request *request) {
+bool lock_request_awaits_work(const struct lock_request *request) {
     const struct lock_waiter *w = request->waiter;
+    if (w && w->awaits_work) return true;
     const struct disk *d = w && w->awaits_disk ? w->queue->keyspace->disk : NULL;
     return d && record_reads_age_us(&d->file) < (int64_t)LOCK_STUCK_MS * 1000;
 }
@@ -386,7 +395,7 @@ static void scan(struct lock_queue *q) {
         serve_blocked(q);
     }
     list_remove(&q->cursor);
-    if (!list_empty(&q->waiters)) set_recheck(q);
+    if (!list_empty(&q->waiters)) set_recheck(q, false);
 }
 
 static void drop_memory_locks(struct lock_queue *q) {

@@ -12,7 +12,7 @@
 
 #include "server/keyspace/state/txn_records.h"
 
-/* A lock of this age makes its waiters fail with TRYAGAIN. The lock itself never times out. */
+/* A lock that is idle for so long makes its waiters fail with TRYAGAIN. The lock itself never times out. */
 #define LOCK_STUCK_MS TXN_STUCK_MS
 #define LOCK_STUCK_ERROR                                                                                     \
     "TRYAGAIN A key is locked by a transaction across shards that has not finished. Nothing was executed"
@@ -66,8 +66,9 @@ struct lock_request {
 void lock_queue_enter(struct lock_queue *q, struct lock_request *request);
 /* Withdraws a request. Does nothing if it does not wait. */
 void lock_queue_leave(struct lock_queue *q, struct lock_request *request);
-/* Whether it waits for values to come from disk or to go there, and no read hangs. */
-bool lock_request_awaits_disk(const struct lock_request *request);
+/* Whether it waits for work that goes on: for a lock that is not idle, a long command, or a disk that does
+ * not hang. */
+bool lock_request_awaits_work(const struct lock_request *request);
 
 /* For backups: while `active` says so, coordinators get no turn to execute. */
 void lock_queue_set_commit_hold(struct lock_queue *q, bool (*active)(void *owner), void *owner);

@@ -5,7 +5,7 @@
  *      QUESTIONS ────────────────────► ANSWERS, or RETRY, REFUSED
  *      BUNDLE, COMMIT ───────────────► APPLIED, or UNKNOWN
  *      ABORT ────────────────────────►
- *      ABORT, or no answer ◄────────── INQUIRE
+ *      ABORT, WORKING, or no answer ◄─ INQUIRE
  *
  * A message is four fields (fields.h): its type, an epoch, the transaction's id and a body. */
 #ifndef TORC_TRANSACTION_MESSAGE_H
@@ -17,8 +17,8 @@ enum message_type {
     /* Body: the flags, the names (kept_replies.h) and the watchers' tokens, the keys; then for each request
      * of the batch that borrows, its number and what it asks for. */
     MESSAGE_PREPARE = 'P',
-    /* Body: pairs of a request's number and a piece of the values for it. It is empty while the participant
-       waits for its disk. */
+    /* Body: pairs of a request's number and a piece of the values for it. An empty one says that the
+       participant waits for work that goes on, or still builds the values of a COMMIT. */
     MESSAGE_VALUES = 'L',
     MESSAGE_VOTE = 'V', /* epoch: the participant's; body: the last such pairs */
     /* Body: the highest feature level that the vote promises to apply, the highest among the supplied values,
@@ -41,7 +41,8 @@ enum message_type {
     MESSAGE_UNKNOWN = 'U', /* it has no lock, or no longer; body: as for APPLIED, if it kept that */
     MESSAGE_ABORT = 'A',   /* body: not empty if an attempt with more keys follows; older servers ignore it */
     MESSAGE_INQUIRE = 'Q',
-    MESSAGE_AUDIT = 'a', /* belongs to no transaction (audit.h), and is answered by the next */
+    MESSAGE_WORKING = 'w', /* the transaction is on its way to its commit; older servers ignore it */
+    MESSAGE_AUDIT = 'a',   /* belongs to no transaction (audit.h), and is answered by the next */
     MESSAGE_TALLIES =
         'n', /* body: the origins of its locks; then pairs of an origin and the applied numbers */
     /* These two belong to no transaction (script_search.h). */

@@ -597,8 +597,9 @@ void participant_commit(struct participant *p, struct shard_peer *peer, const st
 static void inquire(struct participant *p, const struct txn_record *lock, int64_t age_ms) {
     const struct record_group *coordinator = coordinator_of(p, lock->id);
     const struct job *job = map_get(&p->by_id, lock->id);
-    if (coordinator == p->parts->guard->group) return; /* this server's own, while it loads values */
-    if (job && !is_preparing(job)) return;             /* it is decided */
+    bool is_own = coordinator == p->parts->guard->group; /* while this server loads values */
+    if (is_own || (job && is_sliced(job->stage))) txn_lock_note_work(p->parts->keyspace, lock->id);
+    if (is_own || (job && !is_preparing(job))) return; /* the second is decided */
     bool ends_by_age = !lock->journaled && !slice_eq(lock->payload, SLICE(KEPT_LOCK));
     if (coordinator == NULL || (ends_by_age && job == NULL && age_ms >= READ_LOCK_MS)) {
         participant_abort(p, lock->id);
@@ -615,7 +616,7 @@ void participant_tick(struct participant *p) {
     if (now_us - p->inquired_us < INQUIRE_MS * 1000 / 2) return;
     p->inquired_us = now_us;
     LIST_EACH(const struct job, job, &p->jobs, link) {
-        if (job->stage == QUEUED && lock_request_awaits_disk(&job->turn))
+        if (job->stage == BUILDING || (job->stage == QUEUED && lock_request_awaits_work(&job->turn)))
             tell(job, MESSAGE_VALUES, SLICE(""));
     }
     for (const struct txn_record *lock = NULL; (lock = txn_record_next(ks, TXN_LOCK, lock)) != NULL;) {

@@ -170,6 +170,8 @@ static void on_link_message(void *owner, struct shard_link *link, const struct m
     struct transactions *t = owner;
     if (m->type == MESSAGE_ABORT)
         take_abort(t, m->id);
+    else if (m->type == MESSAGE_WORKING)
+        txn_lock_note_work(t->parts.keyspace, m->id);
     else if (m->type == MESSAGE_TALLIES)
         audit_take_answer(&t->audit, link, m->body);
     else

@@ -41,6 +41,15 @@ bool txn_record_is_stuck(const struct keyspace *ks, const struct txn_record *rec
     return ks->now_ms - record->since_ms >= TXN_STUCK_MS;
 }
 
+void txn_lock_note_work(struct keyspace *ks, struct slice id) {
+    struct txn_record *lock = map_get(&ks->txn.ids[TXN_LOCK], id);
+    if (lock) lock->worked_ms = ks->now_ms - lock->since_ms;
+}
+
+bool txn_lock_is_idle(const struct keyspace *ks, const struct txn_record *lock) {
+    return ks->now_ms - lock->since_ms - lock->worked_ms >= TXN_STUCK_MS;
+}
+
 void txn_records_clock_was_set(struct keyspace *ks, int64_t by_ms) {
     for (int kind = 0; kind < TXN_RECORD_KINDS; kind++)
         LIST_FOR(at, next, &ks->txn.lists[kind]) {

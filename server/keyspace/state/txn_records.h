@@ -46,6 +46,9 @@ const struct txn_record *txn_oldest_lock_in(const struct keyspace *ks, const str
 
 size_t txn_record_count(const struct keyspace *ks, enum txn_record_kind kind);
 bool txn_record_is_stuck(const struct keyspace *ks, const struct txn_record *record);
+/* A lock is idle when it has had no sign of work for TXN_STUCK_MS. */
+void txn_lock_note_work(struct keyspace *ks, struct slice id);
+bool txn_lock_is_idle(const struct keyspace *ks, const struct txn_record *lock);
 /* The wall clock was set forwards by so much. The records keep their ages. */
 void txn_records_clock_was_set(struct keyspace *ks, int64_t by_ms);
 
