@@ -523,13 +523,13 @@ static bool is_behind(const struct record_group *g, const struct observed_state 
            s->epoch < g->epoch;
 }
 
-/* Whether a server counts as failed because its disk hangs. A primary without an append-only file keeps
+/* Whether a server counts as failed because its disk hangs. A primary whose replies do not wait keeps
  * serving, and a long down-after-milliseconds is obeyed. Neither applies during a failover, which needs the
  * disk. */
 static bool disk_hangs(const struct watched_group *w, const struct watched_member *m) {
     int64_t wait_ms = m->observed.disk_wait_ms;
     if (wait_ms < DISK_HANGS_MS) return false;
-    bool serves_on = m->observed.state == MEMBER_LEADING && !m->observed.appends;
+    bool serves_on = m->observed.state == MEMBER_LEADING && !m->observed.awaits_disk;
     return w->failover || (!serves_on && wait_ms >= w->down_after_us / 1000);
 }
 

@@ -15,7 +15,7 @@ struct observed_state {
     bool guarded;                /* it supports the GUARD command, so it is a Torc server */
     bool is_replica;             /* the role that it reports, whatever the record says */
     bool busy;                   /* it is running a long command */
-    bool appends;                /* it has an append-only file, for which its replies wait */
+    bool awaits_disk;            /* its replies do, because of an append-only file or a blocked data thread */
     bool persists;               /* it has an append-only file or save points */
     bool disk_fails;             /* it rejects writes because of disk errors */
     bool unhealthy;              /* a real Redis that replies but must be treated as down */

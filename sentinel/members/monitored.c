@@ -175,7 +175,7 @@ static struct observed_state observe(const struct server *s) {
                                       .is_replica = s->info.role == ROLE_REPLICA,
                                       .link_down = !guarded && !s->info.link_up,
                                       .offset = s->info.offset,
-                                      .appends = appends(&s->info.safeguards),
+                                      .awaits_disk = appends(&s->info.safeguards),
                                       .persists = persists(&s->info.safeguards),
                                       .disk_fails = s->disk_fails,
                                       .priority = s->disk_fails ? 0 : (unsigned)s->info.priority,
@@ -186,6 +186,7 @@ static struct observed_state observe(const struct server *s) {
         observed.state = member_state_parse(s->beat.state);
         observed.is_replica = s->beat.role == ROLE_REPLICA;
         observed.busy = s->beat.turn_ms > LONG_TURN_MS;
+        observed.awaits_disk |= s->beat.turn_ms >= DISK_HANGS_MS;
         observed.disk_wait_ms = s->beat.disk_wait_ms;
         observed.recent_disk_wait_ms = s->recent_disk_wait_ms;
         observed.link_down = observed.is_replica && s->beat.unlinked;

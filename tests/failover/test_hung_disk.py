@@ -16,7 +16,7 @@ HANGS_MS = 5000
 RESUME_S = 10
 
 
-def start(sandbox, disks, on_disks, programs=(), acks=1, appends=True):
+def start(sandbox, disks, on_disks, programs=(), acks=1, appends=True, spares_sentinels=False):
     """The machines `on_disks` get a disk each, for a server and a sentinel. The first machine also has the proxy and the primary.
     `programs` has the folder of each machine's release. Returns the deployment and the disks."""
     deployment = Deployment(sandbox, use_ctl=True, server_options=[*CLUSTER_MODE, "--appendonly", "yes" if appends else "no"])
@@ -27,7 +27,7 @@ def start(sandbox, disks, on_disks, programs=(), acks=1, appends=True):
         if i not in on_disks:
             continue
         mounted.append(disks.mount(sandbox.folder / ("machine-%d" % i), 128))
-        for node in [*nodes, deployment.proxy] if i == 0 else nodes:
+        for node in nodes[:1] if spares_sentinels else [*nodes, deployment.proxy] if i == 0 else nodes:
             node.folder = mounted[-1].folder / node.name
             node.folder.mkdir()
             node.options += ["--logfile", node.folder / "log"]
@@ -219,8 +219,8 @@ def test_a_primary_without_replicas_waits_for_its_disk(sandbox, disks):
 
 
 def test_the_last_release_takes_over(sandbox, disks, latest_release):
-    """Its servers report no wait, and its sentinel does not read one."""
-    deployment, (disk,) = start(sandbox, disks, [0], [sandbox.build, sandbox.build, latest_release])
+    """Its servers report no wait, and its sentinel does not read one. So both other sentinels must be able to vote."""
+    deployment, (disk,) = start(sandbox, disks, [0], [sandbox.build, sandbox.build, latest_release], spares_sentinels=True)
     old = deployment.primary()
     with Counters(deployment) as counters:
         disk.hang()
