@@ -20,6 +20,7 @@ from .subjects import Sample, Step, Subject, name_of, specs_of
 from .table import Spec
 
 SIZE, KEYS, STEPS_AFTER_MOVE = 10, 3, 10
+FLUSHES_IN_A_MOVE = 2  # after a command with a random effect. Each aborts the copy, and five aborts fail the plan
 FORMS = ("plain", "short", "multi", "script", "multi-across", "script-across", "function-across", "undeclared")
 OPTIONS = ("--notify-keyspace-events", "KA", "--search-timeout", "0")
 BARRIERS = [anchor + b":barrier" for anchor in forms.ANCHORS]
@@ -120,8 +121,10 @@ class Comparison:
 
     def __init__(self, sandbox: Sandbox, ledger: Ledger, other: Node) -> None:
         self.ledger, self.sides = ledger, [Side(sandbox.server(*OPTIONS)), Side(other)]
+        self.loads = 0
 
     def load(self, sample: Sample) -> None:
+        self.loads += 1
         for side in self.sides:
             side.load(sample)
 
@@ -169,8 +172,8 @@ class ProxyLaw(Comparison):
         owners = {slot: name for name, ranges in slot_ranges(self.deployment).items() for piece in ranges for slot in slots if slot in piece}
         target = rng.choice([name for name in self.deployment.groups if set(owners.values()) != {name}])
         start_move(self.deployment, target, ",".join(str(slot) for slot in sorted(slots) if owners[slot] != target))
-        deadline_s = time.monotonic() + 4 * TIMEOUT_S
-        for count in itertools.count():
+        deadline_s, last_load = time.monotonic() + 4 * TIMEOUT_S, self.loads + FLUSHES_IN_A_MOVE
+        for count in itertools.takewhile(lambda _: self.loads < last_load, itertools.count()):
             if plan_status(self.deployment)["state"] == "running":
                 assert time.monotonic() < deadline_s, "the move does not end"
                 during_move += 1
