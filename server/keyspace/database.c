@@ -11,7 +11,6 @@
 #include "common/base/slab.h"
 #include "server/keyspace/barren_marks.h"
 #include "server/keyspace/big_keys.h"
-#include "server/keyspace/slot_tables.h"
 #include "server/value/value.h"
 
 static uint64_t entry_hash(const void *secret, const void *item) {

@@ -25,7 +25,7 @@ struct database {
     int number;               /* as clients select it; `index` differs only in a shadow */
     const struct pins *pins;  /* borrowed from its keyspace or shadow */
     uint32_t table_count;     /* 1, or SLOTS_COUNT */
-    struct keytable *tables;  /* owned; with slots, see slot_tables.h */
+    struct keytable *tables;  /* owned; with slots, see database_tables.c */
     struct slot_index *slots; /* owned; NULL without slots */
     struct keyspace *keyspace;
     struct evictable *evictable; /* owned; NULL unless blessed keys have hindered eviction */
@@ -86,6 +86,20 @@ struct entry *database_random(struct database *db);
 
 /* A table drawn with the chances of its keys, hidden ones among them; there are keys. */
 struct keytable *database_draw_table(struct database *db);
+
+/* --- the memory of the slots' tables (database_tables.c) --- */
+#define SLOT_TABLES_LARGE_KEYS                                                                               \
+    ((size_t)2 * SLOTS_COUNT) /* nearly all pages of its shard are in use by then */
+/* Set and clear db->tables and db->slots. The caller has emptied the tables of a database that ends. */
+void slot_tables_create(struct database *db);
+void slot_tables_destroy(struct database *db);
+/* Forgets the contents of all tables, which the caller has taken or freed. */
+void slot_tables_clear(struct database *db);
+/* Call before a table is written. An insertion does. */
+void slot_tables_open(struct database *db, unsigned slot);
+void slot_tables_open_all(struct database *db);
+/* The first open table from this one on, or db->table_count. It also serves a database without slots. */
+uint32_t slot_tables_next_open(const struct database *db, uint32_t table);
 
 /* --- prefetch, for batches --- */
 static inline void database_prefetch_bucket(const struct database *db, uint64_t hash) {

@@ -5,7 +5,6 @@
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/feed.h"
 #include "server/keyspace/reaper.h"
-#include "server/keyspace/slot_tables.h"
 #include "server/keyspace/walk.h"
 
 #define SAMPLED_ENTRIES 32 /* to guess what all of them take */

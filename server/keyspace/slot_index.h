@@ -24,10 +24,10 @@ struct slot_index {
     uint32_t *counts; /* borrowed; one for each slot */
     uint32_t groups[SLOTS_COUNT / SLOT_GROUP];
     size_t total;
-    size_t hidden;                              /* of them, in slots that are kept and not shown */
-    struct key_counts sums;                     /* of all tables */
-    struct deadlines due;                       /* has no slots before slot_index_allow_deadlines */
-    /* For slot_tables.c: */
+    size_t hidden;          /* of them, in slots that are kept and not shown */
+    struct key_counts sums; /* of all tables */
+    struct deadlines due;   /* has no slots before slot_index_allow_deadlines */
+    /* For database_tables.c: */
     uint64_t open[SLOTS_COUNT / SLOT_RUN / 64]; /* a bit for each run that has an open table */
     size_t open_bytes;                          /* of the pages in use */
     bool is_all_open;

@@ -20,7 +20,6 @@
 #include "common/slots/slot_set.h"
 #include "server/keyspace/disk/cold_walk.h"
 #include "server/keyspace/reaper.h"
-#include "server/keyspace/slot_tables.h"
 #include "server/memory/budget/budget.h"
 #include "server/value/value.h"
 

@@ -16,7 +16,6 @@
 #include "server/keyspace/arrival.h"
 #include "server/keyspace/request/ttl_history.h"
 #include "server/keyspace/request/unit.h"
-#include "server/keyspace/slot_tables.h"
 #include "server/keyspace/state/inherited_watches.h"
 #include "server/memory/budget/budget.h"
 #include "server/rdb/rdb_format.h"

@@ -11,7 +11,6 @@
 #include "common/base/slab_pool.h"
 #include "server/ds/budget.h"
 #include "server/keyspace/database.h"
-#include "server/keyspace/slot_tables.h"
 #include "server/value/in_use.h"
 #include "server/value/value.h"
 #include "server/value/value_cursor.h"

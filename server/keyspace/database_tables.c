@@ -1,5 +1,9 @@
-/* See slot_tables.h. */
-#include "server/keyspace/slot_tables.h"
+/* The memory of a database's 16,384 tables, and of their counts in the slot index.
+ *
+ * It is address space in which zeros are valid empty tables, so reading costs nothing. A table must be
+ * *opened* before it is written, which charges its page. Database 0, and any other once it is large, has
+ * all tables open, in a huge page, because each lookup reads one of them at random. */
+#include "server/keyspace/database.h"
 #include "common/base/mem.h"
 #include <unistd.h>
 
