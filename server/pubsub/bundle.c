@@ -139,7 +139,9 @@ static void see_stamp(struct pubsub *ps, uint64_t stamp) {
     if (stamp > ps->clock && stamp < STAMP_MAX) ps->clock = stamp;
 }
 
+/* The turn's time can be older than a request that the turn has read from shared memory. */
 uint64_t bundles_next_stamp(struct pubsub *ps) {
+    io_now_refresh(ps->cluster.io);
     uint64_t now_us = (uint64_t)io_wall_us(ps->cluster.io), next_us = (ps->clock >> SHARD_BITS) + 1;
     return ps->clock = (now_us > next_us ? now_us : next_us) << SHARD_BITS | shards_of(ps).own;
 }
