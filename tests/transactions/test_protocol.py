@@ -197,6 +197,23 @@ def test_requests_wait_as_long_as_the_work_before_them_goes_on(sandbox):
     assert [union.read(), first.read(), plain.read(), second.read()] == [600, [1, 1, 1], 2, [3, 2]]
 
 
+def test_a_source_is_released_once_it_is_copied(sandbox):
+    """The union cannot commit while the replica of c stands still. Its destination at b stays locked, but not its source at a."""
+    shards = Shards(sandbox, members=2)
+    source, destination, own_source = shards.keys
+    for start in range(0, 200000, 20000):
+        shards.a.run("SADD", source, *("member:%d" % i for i in range(start, start + 20000)))
+    shards.deployment.set_acks(1, "c")
+    union = shards.coordinator()
+    with shards.deployment.replicas("c")[0].paused():
+        union.send("SUNIONSTORE", destination, source, own_source)
+        wait_until(lambda: count(shards.b, "transaction_locks"), "a and then b have locked their keys")
+        assert shards.a.run("SADD", source, "late") == 1
+        assert count(shards.b, "transaction_locks") == 1
+    assert union.read() == shards.b.run("SCARD", destination) == 200000
+    wait_until_settled(shards.deployment)
+
+
 def test_a_participant_that_does_not_vote(sandbox):
     """The coordinator gives up after two seconds, and a late PREPARE leaves no lock."""
     shards = Shards(sandbox)

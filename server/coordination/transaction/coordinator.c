@@ -420,6 +420,19 @@ static enum work_progress load(struct batch *b, struct budget *budget) {
     return progress;
 }
 
+/* The batch has all its locks, so it has its place in the serial order, and needs no lock on a value that it
+ * only reads and has copied. Such a participant answers COMMIT as one that has applied it before, and
+ * announces no event. */
+static void release_sources(struct batch *b) {
+    const struct txn_request *r = first_request(b);
+    for (size_t i = 0; i < b->shard_count && !b->read_only; i++) {
+        size_t part = r->shards[i].part;
+        if (part == 0 || b->shards[i].bundles_clock || !work_only_copies_from(r->work, part)) continue;
+        b->shards[i].keeps_traces = false;
+        send_to(b, i, MESSAGE_ABORT, SLICE(""));
+    }
+}
+
 /* Returns false if the batch has ended, or goes on loading. */
 static bool load_at_once(struct batch *b) {
     struct budget budget = budget_for(b->parts->measured, TRANSACTION_WORK_US);
@@ -427,6 +440,7 @@ static bool load_at_once(struct batch *b) {
     if (progress == WORK_AGAIN) {
         lock_own_keys(b);
         set_stage(b, BATCH_LOADING);
+        release_sources(b);
     }
     return progress == WORK_DONE;
 }

@@ -108,6 +108,8 @@ bool work_needs_all_values(const struct work *w);
 enum memory_use work_memory_use(const struct work *w, const struct work_part *part, enum memory_use least);
 uint64_t work_borrowed_bytes(const struct work *w); /* in this attempt */
 bool work_runs_commands_at(const struct work *w, size_t part);
+/* Whether it needs nothing of the participant but whole values, which it does not change. */
+bool work_only_copies_from(const struct work *w, size_t part);
 /* work_execute may then take long, so call it through exec_run_yielding. */
 bool work_runs_scripts(const struct work *w);
 

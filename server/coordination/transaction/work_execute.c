@@ -38,6 +38,15 @@ bool work_runs_commands_at(const struct work *w, size_t part) {
     return false;
 }
 
+bool work_only_copies_from(const struct work *w, size_t part) {
+    if (w->scripts || w->needs_trial || work_runs_commands_at(w, part)) return false;
+    for (const struct work_use *use = w->uses; use < w->uses + w->use_count; use++) {
+        const struct work_key *key = &w->keys[use->key];
+        if (key->part == part && (use->use.writes || !key->must_copy)) return false;
+    }
+    return true;
+}
+
 static void run_step(struct work_effects *fx, struct work_step *step) {
     struct work *w = fx->work;
     struct buf *replies = &w->shards[OWN_PART].replies;
