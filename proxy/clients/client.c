@@ -531,6 +531,8 @@ void client_tend(struct client *c, int64_t now_us) {
         client_close(c, false);
     else if (!(c->flags & CLIENT_CLOSED))
         check_unread(c, now_us);
+    if (c->transaction && c->first == NULL && !(c->flags & CLIENT_CLOSE_WHEN_SENT))
+        c->clients->hooks->rests(c);
     /* WAIT takes no job and is mostly brief, so settle does not ask about it. */
     if (has_input_behind_blocking(c)) c->clients->hooks->may_depart(c);
     if (c->wait && !(c->flags & (CLIENT_CLOSE_WHEN_SENT | CLIENT_EOF)) && io_stream_sending(&c->stream) &&

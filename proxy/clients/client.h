@@ -115,6 +115,7 @@ struct client_hooks {
     void (*may_depart)(struct client *c); /* departure_begin */
     void (*detours)(struct client *c);    /* detour_go_on */
     void (*releases)(struct client *c);   /* held_release */
+    void (*rests)(struct client *c);      /* transaction_tend */
     void (*abandons)(struct client *c);   /* abandoned_reserve */
     /* Take over a command whose slots have parted in a move: across_run and waiters_block. */
     void (*run_across)(struct request *whole, struct slice text);

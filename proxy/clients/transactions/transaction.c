@@ -912,6 +912,19 @@ static void on_first_watched(struct thread *thread, void *request, struct slice 
     on_watched(thread, request, error);
 }
 
+static void on_renewed(struct thread *thread, void *request, struct slice error) {
+    deferred_finish(thread, request);
+}
+
+void transaction_tend(struct client *c) {
+    struct watches *w = c->transaction->watched;
+    if (w == NULL || !watches_predate_map(w, c) || watches_have_failed(w)) return;
+    if (c->flags & CLIENT_RESTRICTED) c->flags |= CLIENT_OWN_CREDENTIALS; /* as for WATCH */
+    struct request *whole = deferred_create(c, NULL);
+    whole->flags |= REQUEST_RUNS_ALONE;
+    watches_send(w, whole, on_renewed, whole);
+}
+
 static void run_watch(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
                       struct places places) {
     if (transaction_queues(c)) {

@@ -21,6 +21,10 @@ bool transaction_queues(const struct client *c);
  * renew the watches (watches.h), or answer null. */
 void transaction_check_watch(struct client *c);
 
+/* For a client without requests: renews its watches after a change of the map, because a new owner keeps
+ * inherited watches only for a while. */
+void transaction_tend(struct client *c);
+
 /* Commands that are queued; -1: it is not in MULTI. */
 int transaction_length(const struct client *c);
 

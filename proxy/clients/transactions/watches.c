@@ -120,12 +120,8 @@ static void keep(struct watches **watches, struct backend *b) {
 
 /* NULL: the server is down. */
 static struct backend *connection_to(struct watches **w, struct client *c, struct upstream *u) {
-    for (unsigned i = 0; i < (*w)->count; i++) {
-        struct backend *b = (*w)->conns[i];
-        if (b->upstream != u) continue;
-        backend_turn_to(b, c->db, c->out.writer.proto);
-        return b;
-    }
+    for (unsigned i = 0; i < (*w)->count; i++)
+        if ((*w)->conns[i]->upstream == u) return (*w)->conns[i];
     if (c->own == NULL || c->own->upstream == u) return private_take(c, u);
     struct backend *b = backend_private(u, c->db, c->out.writer.proto, client_credentials(c), c, on_broken);
     if (b) keep(w, b);
@@ -283,7 +279,7 @@ static void inquire(struct sending *s, const struct watched *key) {
 
 /* Each key goes in a command of its own, whose slots cannot part. */
 static void send_key(struct sending *s, struct client *c, struct watched *key) {
-    if (key->has_begun && (key->run[0] == '\0' || key->db != c->db)) {
+    if (key->has_begun && key->run[0] == '\0') {
         note_error(s, SLICE(""), true);
         return;
     }
@@ -297,6 +293,7 @@ static void send_key(struct sending *s, struct client *c, struct watched *key) {
         s->begun_us = upstream_wait_start_us(u, s->begun_us);
         return;
     }
+    backend_turn_to(key->conn, key->db, c->out.writer.proto);
     struct request *r = part_new(s, key, on_watched);
     r->place = place;
     backend_send_words(key->conn, r, (struct slice[]){SLICE("WATCH"), buf_slice(&key->name)}, 2);
@@ -333,8 +330,12 @@ void watches_send(struct watches *w, struct request *whole, watches_done *done, 
 
 /* --- EXEC --- */
 
+bool watches_predate_map(const struct watches *w, const struct client *c) {
+    return w->epoch != c->servers->epoch;
+}
+
 bool watches_are_current(const struct watches *w, const struct client *c) {
-    return !w->has_gap && !(c->flags & CLIENT_LOST) && w->epoch == c->servers->epoch;
+    return !w->has_gap && !(c->flags & CLIENT_LOST) && !watches_predate_map(w, c);
 }
 
 /* A server may learn of the end of a move before the proxy. */

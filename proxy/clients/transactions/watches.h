@@ -26,6 +26,8 @@ void watches_add(struct watches **w, const struct client *c, const struct slice 
 void watches_send(struct watches *w, struct request *whole, watches_done *done, void *owner);
 /* False if watches_send may have something to do. */
 bool watches_are_current(const struct watches *w, const struct client *c);
+/* Whether the map has changed since they were sent. */
+bool watches_predate_map(const struct watches *w, const struct client *c);
 /* After a null from EXEC: whether its cause may be a change of owner. Then they are no longer current. */
 bool watches_suspect_move(struct watches *w, struct client *c);
 /* Whether any has been renewed. */
