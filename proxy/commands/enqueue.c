@@ -125,7 +125,7 @@ void enqueue(struct client *c, const struct command_spec *spec, const struct sli
     } else if (handler_of(spec) && topology_shards(c->servers->map) > 1) {
         transaction_queue_amended(c, spec, text, kind_of(c, spec, argv, argc), handler_of(spec));
     } else if (command_searches_keys(spec) && c->servers->map->can_migrate &&
-               topology_shards(c->servers->map) > 1) {
+               (topology_shards(c->servers->map) > 1 || spec->route_kind == ROUTE_KIND_CURSOR)) {
         transaction_queue(c, spec, text, (struct places){PLACE_CROSS, true});
     } else if (needs_only_shard(spec->id) || handler_of(spec)) {
         enqueue_for_only_shard(c, spec, text);
