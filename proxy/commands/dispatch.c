@@ -930,7 +930,7 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
         if (transaction_queues(c))
             transaction_spoil(c);
         else if (c->tracker)
-            tracking_refused(c);
+            tracking_end_caching(c);
         return true;
     }
     locate(&way);
@@ -946,7 +946,7 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
     const char *error = refusal(&way, room, sizeof(room));
     if (unlikely(error != NULL)) {
         refuse_now(&way, error);
-        if (c->tracker && !transaction_queues(c)) tracking_refused(c);
+        if (c->tracker && !transaction_queues(c)) tracking_end_caching(c);
         if (c->regional) regional_end_wait(c);
         return true;
     }

@@ -1,11 +1,12 @@
 /* A transaction runs on one server. So besides commands with keys it may hold those that any server answers
  * alike, those whose reply the proxy replaces (amendments.h), and, if there is only one shard, those for the
  * whole data set. A coordinator of several shards can also search for keys and run queries. Changes of
- * indexes and functions run before or after the transaction (phases.h). */
+ * indexes and functions, and commands for the connection, run before or after the transaction (phases.h). */
 #include "proxy/commands/enqueue.h"
 #include "commands/command_ids.h"
 #include "common/commands/databases.h"
 #include "common/commands/key_search.h"
+#include "proxy/clients/pubsub/subscriptions.h"
 #include "proxy/clients/transactions/transaction.h"
 #include "proxy/commands/fanout/gather.h"
 #include "proxy/commands/fanout/publish.h"
@@ -103,6 +104,33 @@ static enum queued_kind kind_of(const struct client *c, const struct command_spe
     return QUEUED_DEFINITION;
 }
 
+static void run_for_connection(struct amendments *a, struct request *whole, const struct slice *argv,
+                               int argc) {
+    struct client *c = whole->client;
+    const struct command_spec *spec = c->last_command = amendments_spec(a);
+    const struct request *last = c->last;
+    (spec->route == ROUTE_LOCAL ? local_run : subscriptions_run)(c, spec, argv, argc);
+    amendments_await_reply(a, last);
+}
+
+static enum queued_kind kind_for_connection(const struct command_spec *spec) {
+    switch (spec->id) {
+    case CMD_SUBSCRIBE:
+    case CMD_PSUBSCRIBE:
+    case CMD_SSUBSCRIBE: return QUEUED_SUBSCRIPTION;
+    case CMD_HELLO:
+    case CMD_CLIENT_TRACKING:
+    case CMD_CLIENT_CACHING: return QUEUED_SETTING;
+    default: return spec->route == ROUTE_LOCAL ? QUEUED_LOCAL : QUEUED_SETTING;
+    }
+}
+
+static bool is_for_connection(const struct command_spec *spec) {
+    if (spec->flags & COMMAND_NO_MULTI) return false;
+    return spec->route == ROUTE_LOCAL ||
+           (spec->route == ROUTE_PRIVATE && spec->route_kind == ROUTE_KIND_SUBSCRIPTION);
+}
+
 void enqueue(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
              struct slice text, struct places places) {
     if (likely(is_routed_by_keys(spec)) || runs_anywhere(spec->id, argv)) {
@@ -115,8 +143,8 @@ void enqueue(struct client *c, const struct command_spec *spec, const struct sli
         himport_command_queue(c, &(struct command_words){spec, argv, argc, c->db}, text);
     } else if (spec->id == CMD_INFO && !(argc > 1 && slice_is(argv[1], "shard"))) {
         transaction_queue_amended(c, spec, text, QUEUED_ORDINARY, proxy_info_in_exec);
-    } else if (local_fits_exec(spec)) {
-        transaction_queue_amended(c, spec, text, QUEUED_LOCAL, local_run_in_exec);
+    } else if (is_for_connection(spec)) {
+        transaction_queue_amended(c, spec, text, kind_for_connection(spec), run_for_connection);
     } else if (spec->parent == CMD_PUBSUB && spec->route == ROUTE_ALL_SHARDS) {
         transaction_queue_amended(c, spec, text, QUEUED_ORDINARY, publish_query);
     } else if ((spec->id == CMD_SCRIPT_LOAD || spec->id == CMD_SCRIPT_EXISTS) &&

@@ -7,6 +7,7 @@ from lib import Deployment, wait_until
 from lib.moves import slot_of
 from lib.proxy_clients import pipeline
 from lib.resp import ReplyError, replies
+from lib.transactions import multi
 
 CLUSTER = ("--cluster-enabled", "yes")
 HERE = [name for name in ("k%d" % i for i in range(60)) if slot_of(name) < 8192]
@@ -124,6 +125,42 @@ def test_commands_that_the_proxy_answers_work_in_multi(sandbox):
     discarded = [("MULTI",), ("CLIENT", "SETNAME", "other"), ("DISCARD",), ("WATCH", A), ("INCR", A), ("MULTI",), ("CLIENT", "SETNAME", "other"), ("EXEC",)]
     commands = [("MULTI",), *commands, ("EXEC",), *discarded, ("MULTI",), ("CLIENT", "GETNAME"), ("EXEC",)]
     assert str(replies(deploy(sandbox, {"one": 1}).proxy.connect(), commands)) == str(replies(sandbox.server().connect(), commands))
+
+
+def test_settings_of_the_connection_work_in_multi(sandbox):
+    def conversation(node):
+        c, writer = node.connect(), node.connect()
+        seen = [*multi(c, ("HELLO", 3), ("HSET", A, "f", 1), ("HGETALL", A))[1:]]
+        seen += multi(c, ("CLIENT", "TRACKING", "ON", "OPTIN"), ("AUTH", "default", "any"), ("CLIENT", "CACHING", "YES"), ("GET", B))
+        seen += [*multi(c, ("CLIENT", "CACHING", "YES")), c.run("GET", C), writer.run("MSET", B, 1, C, 1), c.take_pushes()]
+        seen += multi(c, ("PUBLISH", "news", 1), ("SUBSCRIBE", "news"), ("GET", B))[1:]
+        seen += [writer.run("PUBLISH", "news", 2), c.take_pushes()[-1]]
+        seen += [*multi(c, ("UNSUBSCRIBE", "news"), ("PUBLISH", "news", 3), ("CLIENT", "UNBLOCK", 987654321)), c.take_pushes()]
+        return seen + replies(c, [("MULTI",), ("SUBSCRIBE", "news"), ("DISCARD",), ("PUBLISH", "news", 4)])
+
+    assert conversation(deploy(sandbox, {"one": 1}).proxy) == conversation(sandbox.server())
+
+
+def test_a_failed_transaction_leaves_no_subscription(sandbox):
+    deployment = deploy(sandbox, {"one": 1})
+    c, commands = deployment.proxy.connect(), [("MULTI",), ("SUBSCRIBE", "news"), ("SET", A, 1), ("EXEC",)]
+    assert "Send it outside the transaction" in replies(c, [("WATCH", A), *commands])[-1]
+    assert replies(c, [("PUBLISH", "news", 1), ("GET", A)]) == [0, None]
+    deployment.primary("one").run("CONFIG", "SET", "maxmemory", 1)
+    assert "OOM" in replies(c, commands)[-1]
+    with pytest.raises(ConnectionError):
+        c.read()
+
+
+def test_a_scan_goes_on_inside_and_outside_multi(sandbox):
+    c, keys = deploy(sandbox, {"one": 1}).proxy.connect(), {b"key:%d" % i for i in range(300)}
+    c.run("MSET", *itertools.chain.from_iterable((key, 1) for key in keys))
+    for is_in_multi in itertools.repeat(True), itertools.cycle((True, False)), itertools.cycle((False, True)):
+        cursor, found = 0, set()
+        while cursor != b"0":
+            cursor, page = multi(c, ("SCAN", cursor))[0] if next(is_in_multi) else c.run("SCAN", cursor)
+            found.update(page)
+        assert found >= keys
 
 
 @pytest.mark.quick

@@ -379,6 +379,12 @@ bool tracking_waits(struct client *c) {
     return false;
 }
 
+void tracking_prepare_reads(struct client *c) {
+    struct tracker *t = c->tracker;
+    t->mode.caching = t->mode.opt_in;
+    if (t->is_on && !t->conns && !t->mode.broadcast) c->conns_id = c->clients->tracking->reads->number;
+}
+
 /* Servers do not track reads on private connections (WATCH, XREAD BLOCK), so those keys are invalidated
  * right behind the reply. */
 void tracking_read(const struct client *c, const struct command_spec *spec, const struct slice *argv,
@@ -410,7 +416,7 @@ void tracking_ran(struct client *c, const struct command_spec *spec, const struc
     if (spec->parent != CMD_CLIENT && spec->id != CMD_MULTI) c->tracker->mode.caching = false;
 }
 
-void tracking_refused(struct client *c) {
+void tracking_end_caching(struct client *c) {
     c->tracker->mode.caching = false;
 }
 

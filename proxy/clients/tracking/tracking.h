@@ -33,8 +33,10 @@ void tracking_leave(struct client *c);
 bool tracking_waits(struct client *c);
 /* Called after a command was dispatched and its request, if any, was queued. */
 void tracking_ran(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc);
-/* Called when a command outside MULTI was rejected. That consumes CLIENT CACHING too. */
-void tracking_refused(struct client *c);
+/* Consumes CLIENT CACHING, as after a rejected command or a transaction. */
+void tracking_end_caching(struct client *c);
+/* Has all reads of a transaction tracked, because it has changed the connection's settings. */
+void tracking_prepare_reads(struct client *c);
 /* Records the keys that a command reads or writes. Called at EXEC for each command of a transaction. */
 void tracking_read(const struct client *c, const struct command_spec *spec, const struct slice *argv,
                    int argc);

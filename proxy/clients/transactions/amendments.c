@@ -2,9 +2,12 @@
  * handler appends its own. The client gets nothing before all of it is there. */
 #include "proxy/clients/transactions/amendments.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "common/connection/client_args.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/deferred.h"
+#include "proxy/clients/tracking/tracking.h"
+#include "proxy/core/retry.h"
 
 struct amendment {
     struct link link;
@@ -28,6 +31,9 @@ struct amendments {
     unsigned index, count, inserted;
     size_t muted_at; /* the length of the reply at CLIENT REPLY OFF, or 0 */
     struct amendment *running;
+    struct request *awaited; /* its request in the client's queue, behind `whole` */
+    struct retry retry;
+    unsigned tries;
     bool is_in_handler, has_changed;
     struct slice refusal;                                   /* the reply that has ended EXEC_BEFORE early */
     void (*before_done)(void *owner, struct slice refusal); /* not NULL during EXEC_BEFORE */
@@ -117,6 +123,7 @@ static void continue_reply(struct amendments *a) {
             return;
     }
     if (a->muted_at) a->whole->reply.len = a->muted_at;
+    if (a->whole->client && a->whole->client->tracker) tracking_end_caching(a->whole->client);
     deferred_finish(a->thread, a->whole);
     amendments_destroy(&a);
 }
@@ -148,6 +155,30 @@ void amendments_continue(struct amendments *a) {
     if (a->before_done) keep_reply(a, a->running);
     a->running = NULL;
     if (!a->is_in_handler) (a->before_done ? continue_before : continue_reply)(a);
+}
+
+/* The emptied request stays in the queue, so that the messages of a new subscription follow EXEC's reply. */
+static void take_reply(struct thread *t, struct retry *retry) {
+    struct amendments *a = LIST_OWNER(retry, struct amendments, retry);
+    if (a->whole->client && !t->closing) {
+        if (!(a->awaited->flags & REQUEST_ANSWERED)) {
+            retry_after(t, retry, a->tries++, take_reply);
+            return;
+        }
+        buf_append_slice(&a->whole->reply, buf_slice(&a->awaited->reply));
+        buf_clear(&a->awaited->reply);
+    }
+    amendments_continue(a);
+}
+
+void amendments_await_reply(struct amendments *a, const struct request *last) {
+    struct request *r = a->whole->client ? last->next : NULL;
+    while (r && r->next && r->spec == NULL && r->reply.len == 0)
+        r = r->next;
+    must(r || a->whole->client == NULL);
+    a->awaited = r;
+    a->tries = 0;
+    take_reply(a->thread, &a->retry);
 }
 
 void amendments_finish(struct amendments *a, struct thread *t, struct request *whole) {

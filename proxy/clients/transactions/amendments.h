@@ -33,6 +33,9 @@ bool amendments_have_changed(const struct amendments *a);
 void amendments_apply(struct amendments **a, struct thread *t, struct request *whole, struct slice reply,
                       unsigned count);
 void amendments_continue(struct amendments *a);
+/* For a handler that has run its command as outside MULTI: continues with the reply that the command has
+ * queued behind `last`. */
+void amendments_await_reply(struct amendments *a, const struct request *last);
 /* Ends a command that may be part of a transaction. If `a` is NULL, it is not, and `whole` is answered. */
 void amendments_finish(struct amendments *a, struct thread *t, struct request *whole);
 /* For a handler: its command. */

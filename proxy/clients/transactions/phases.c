@@ -4,12 +4,14 @@
 #include "common/commands/key_search.h"
 #include "proxy/ordering/scripts.h"
 
-enum { READS = 1, WRITES = 2, RUNS_SCRIPT = 4, WATCHES = 8 };
+enum { READS = 1, WRITES = 2, RUNS_SCRIPT = 4, WATCHES = 8, RUNS = 16, COMMITS = 32 };
 
 /* The accesses of earlier and of later commands that a command cannot pass. */
 static const struct {
     unsigned earlier, later;
 } barriers[] = {
+    [QUEUED_SETTING] = {0, RUNS},
+    [QUEUED_SUBSCRIPTION] = {0, COMMITS},
     [QUEUED_QUERY] = {WRITES, WRITES | WATCHES},
     [QUEUED_PROXY_QUERY] = {WRITES, WRITES | WATCHES},
     [QUEUED_DEFINITION] = {RUNS_SCRIPT, RUNS_SCRIPT},
@@ -25,12 +27,12 @@ static unsigned access_of(const struct command_spec *spec) {
 
 /* Returns the accesses of the transaction. */
 static unsigned assign_latest(struct queued *commands, unsigned count, bool watches) {
-    unsigned later = watches ? WATCHES : 0;
+    unsigned later = COMMITS | (watches ? WATCHES : 0);
     enum exec_phase phase = EXEC_AFTER;
     while (count > 0) {
         struct queued *q = &commands[--count];
         if (q->kind == QUEUED_ORDINARY) {
-            later |= access_of(q->spec);
+            later |= RUNS | access_of(q->spec);
             continue;
         }
         if (q->kind == QUEUED_LOCAL) {

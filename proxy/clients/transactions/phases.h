@@ -1,4 +1,4 @@
-/* When each command of a MULTI runs, if some of them concern all shards:
+/* When each command of a MULTI runs, if some of them concern all shards or the connection:
  *
  *      before: the proxy runs them ─► inside: the servers' transaction ─► after: the proxy runs them
  *
@@ -10,9 +10,11 @@
 #include "proxy/clients/transactions/amendments.h"
 
 enum queued_kind {
-    QUEUED_ORDINARY, /* it runs inside */
-    QUEUED_LOCAL,    /* it changes only the proxy's state of the client, so it runs after */
-    QUEUED_QUERY,    /* the proxy or a coordinator can run it; those below, only the proxy */
+    QUEUED_ORDINARY,     /* it runs inside */
+    QUEUED_LOCAL,        /* it changes only the proxy's state of the client, so it runs after */
+    QUEUED_SETTING,      /* of the connection; the commands behind it depend on it */
+    QUEUED_SUBSCRIPTION, /* no message may be missed between the transaction and its start */
+    QUEUED_QUERY,        /* the proxy or a coordinator can run it; those below, only the proxy */
     QUEUED_PROXY_QUERY,
     QUEUED_DEFINITION, /* it is about indexes, cursors or functions, and uses no key */
     QUEUED_DROP,       /* of an index; it deletes the documents only if that is temporary */

@@ -38,12 +38,12 @@ struct transaction {
     bool parted;                    /* by the server's map, its keys are on several shards */
     char at[TOPOLOGY_TEXT_MAX + 1]; /* the owner that MOVED named; "": none did */
     bool has_scripts, follows_links, reads_unnamed_keys, needs_only_shard;
-    bool has_handlers, runs_before; /* said of its queued commands (phases.h) */
-    struct places places;           /* of the watched keys and the queued commands */
-    uint64_t epoch;                 /* of the map at its start; `places` may be wrong for a later one */
-    int64_t channel_place;          /* of its first PUBLISH that may run on any shard, or PLACE_NONE */
-    struct buf crossslot; /* the reply to EXEC if the server has refused a queued command for its slots */
-    struct buf refusal;   /* the server's first error for a queued command */
+    bool has_handlers, runs_before, sets_before; /* said of its queued commands (phases.h) */
+    struct places places;                        /* of the watched keys and the queued commands */
+    uint64_t epoch;        /* of the map at its start; `places` may be wrong for a later one */
+    int64_t channel_place; /* of its first PUBLISH that may run on any shard, or PLACE_NONE */
+    struct buf crossslot;  /* the reply to EXEC if the server has refused a queued command for its slots */
+    struct buf refusal;    /* the server's first error for a queued command */
     struct amendments *amendments; /* owned, from EXEC on; NULL: none */
     struct watches *watched;       /* owned; NULL: none, or no sentinels and all on client.own */
     struct fieldsets *fieldsets;   /* owned; see transaction_fieldsets */
@@ -314,7 +314,10 @@ static const struct command_spec *spec_at(const void *transaction, unsigned inde
     return queued_of(transaction)[index].spec;
 }
 
+/* An error cannot tell the client that its connection has changed, so that connection ends. */
 static void finish(struct transaction *t, struct slice reply) {
+    if (unlikely(t->sets_before) && reply.ptr[0] == '-' && t->whole->client)
+        client_close(t->whole->client, true);
     call_stats_count_exec(t->clients->calls, reply, t->count, spec_at, t);
     if (unlikely(t->amendments != NULL) && reply.ptr[0] == '*' && reply.ptr[1] != '-') {
         amendments_apply(&t->amendments, t->clients->thread, t->whole, reply, t->count);
@@ -723,13 +726,18 @@ static void show_queued(const struct client *c, const struct transaction *t,
     buf_deinit(&room);
 }
 
+static bool is_for_connection(const struct queued *q) {
+    return q->kind == QUEUED_SETTING || q->kind == QUEUED_SUBSCRIPTION;
+}
+
 /* Returns false, after replying, if the commands cannot run in their order. */
 static bool plan_phases(struct client *c, struct transaction *t) {
     const struct queued *misfit = phases_assign(queued_of(t), t->count, is_conditional(t));
     if (misfit) {
         resp_errorf(client_reply_begin(c),
-                    "EXECABORT Transaction discarded because of: with several shards, '%s' cannot run %s. "
+                    "EXECABORT Transaction discarded because of: %s, '%s' cannot run %s. "
                     "Send it outside the transaction",
+                    is_for_connection(misfit) ? "through the proxy" : "with several shards",
                     misfit->spec->name,
                     t->watches    ? "here after WATCH"
                     : t->exec.len ? "here with conditions"
@@ -740,7 +748,7 @@ static bool plan_phases(struct client *c, struct transaction *t) {
     for (const struct queued *q = queued_of(t); q < queued_of(t) + t->count; q++) {
         if (q->kind == QUEUED_QUERY && q->phase == EXEC_INSIDE)
             t->places = (struct places){PLACE_CROSS, true};
-        t->runs_before |= q->phase == EXEC_BEFORE;
+        if (q->phase == EXEC_BEFORE) *(is_for_connection(q) ? &t->sets_before : &t->runs_before) = true;
     }
     if (!t->runs_before || !t->selects) return true;
     reply_error(
@@ -782,10 +790,20 @@ static void make_amendments(struct transaction *t) {
     t->texts = texts;
 }
 
+static void take_settings(struct transaction *t, struct client *c) {
+    if (c->tracker) {
+        tracking_prepare_reads(c);
+        show_queued(c, t, tracking_read);
+    }
+    t->proto = c->out.writer.proto;
+    t->conns_id = c->conns_id;
+}
+
 static void on_ran_before(void *transaction, struct slice refusal) {
     struct transaction *t = transaction;
     struct thread *thread = t->clients->thread;
     t->begun_us = io_now_us(thread->io);
+    if (t->sets_before && t->whole->client) take_settings(t, t->whole->client);
     if (t->whole->client == NULL || thread->closing)
         finish(t, SLICE("-ERR the connection is closing\r\n"));
     else if (refusal.len)
@@ -859,7 +877,7 @@ static void run_exec(struct client *c, const struct command_spec *spec, const st
         held_add_owned(t->whole, held, on_released, t);
         return;
     }
-    if (unlikely(t->runs_before)) {
+    if (unlikely(t->runs_before || t->sets_before)) {
         begin_exec(c, spec);
         amendments_run_before(t->amendments, t->whole, on_ran_before, t);
         return;

@@ -285,24 +285,6 @@ static bool is_help(const struct command_spec *spec) {
     return spec->parent != COMMAND_NO_PARENT && len > 5 && strcmp(spec->name + len - 5, "|help") == 0;
 }
 
-/* CLIENT CACHING would have to take effect before the transaction. */
-bool local_fits_exec(const struct command_spec *spec) {
-    const struct local_entry *entry = find(spec);
-    if (spec->route != ROUTE_LOCAL || spec->flags & COMMAND_NO_MULTI || spec->id == CMD_CLIENT_CACHING)
-        return false;
-    return entry ? !(entry->flags & DEFERS) : is_help(spec);
-}
-
-void local_run_in_exec(struct amendments *a, struct request *whole, const struct slice *argv, int argc) {
-    struct client *c = whole->client;
-    const struct command_spec *spec = amendments_spec(a);
-    const struct local_entry *entry = find(spec);
-    (entry ? entry->run : local_help)(
-        &(struct local_call){c, commands_of(c), spec, argv, argc, deferred_begin(c->thread, whole)});
-    deferred_end(c->thread, whole);
-    amendments_continue(a);
-}
-
 void local_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc) {
     const struct local_entry *entry = find(spec);
     struct local_call call = {c, commands_of(c), spec, argv, argc, NULL};

@@ -2,14 +2,11 @@
 #ifndef TORC_PROXY_LOCAL_H
 #define TORC_PROXY_LOCAL_H
 
-#include "proxy/clients/transactions/amendments.h"
+#include "proxy/clients/client.h"
 
 /* True if the command must wait until earlier commands are answered, because it changes how the client's
  * later commands are handled or reports the time. */
 bool local_waits(const struct client *c, const struct command_spec *spec);
 void local_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc);
-/* Whether the proxy can answer the command just after its transaction, with local_run_in_exec. */
-bool local_fits_exec(const struct command_spec *spec);
-amendment_handler local_run_in_exec;
 
 #endif
