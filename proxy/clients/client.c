@@ -37,10 +37,7 @@ void client_touch_output(struct client *c) {
 
 /* --- its requests --- */
 
-/* All of the first request's reply has been passed on. */
-static void reply_passed(struct client *c) {
-    c->flags &= ~(uint32_t)CLIENT_MID_REPLY;
-    if (likely(c->pushes.len == 0)) return;
+static void release_pushes(struct client *c) {
     resp_raw(&c->out.writer, c->pushes.ptr, c->pushes.len);
     buf_recycle(&c->pushes);
 }
@@ -65,7 +62,7 @@ static void answered(struct request *r) {
         client_close(c, false);
         return;
     }
-    if (c->flags & CLIENT_MID_REPLY && c->first == r) reply_passed(c);
+    if (c->first == r) c->flags &= ~(uint32_t)CLIENT_MID_REPLY;
     bool closes = unlikely(r->reply.len && r->reply.ptr[0] == '-') && request_has_error(r, ERROR_REPLYOOM);
     client_advance(c);
     if (likely(!closes)) return;
@@ -188,6 +185,7 @@ void client_advance(struct client *c) {
         if (unlikely(r->misread_fields != 0) && r->reply.len) remove_misread_fields(r);
         if (r->reply.len && likely(!(r->flags & REQUEST_MUTE)))
             resp_raw(&c->out.writer, r->reply.ptr, r->reply.len);
+        if (unlikely(c->pushes.len != 0)) release_pushes(c);
         if (unlikely(r->flags & (REQUEST_TELLS | REQUEST_MARKS))) c->clients->hooks->told(c, r);
         r->flags &= (uint16_t)~REQUEST_QUEUED;
         r->client = NULL;
@@ -208,9 +206,14 @@ void client_advance(struct client *c) {
         client_close(c, true); /* it has what it was owed */
 }
 
+void client_push_after_reply(struct client *c, const char *bytes, size_t len) {
+    buf_append(&c->pushes, bytes, len);
+    client_touch_output(c); /* for check_unread */
+}
+
 void client_push(struct client *c, const char *bytes, size_t len) {
-    if (unlikely(c->flags & CLIENT_MID_REPLY)) {
-        buf_append(&c->pushes, bytes, len);
+    if (unlikely(c->flags & CLIENT_MID_REPLY || c->pushes.len)) {
+        client_push_after_reply(c, bytes, len);
         return;
     }
     resp_raw(&c->out.writer, bytes, len);

@@ -242,7 +242,7 @@ struct client {
     unsigned listens;                 /* number of subscriptions */
     size_t early_bytes;               /* bytes of messages that wait for the reply to their SUBSCRIBE */
     size_t stalled_bytes;             /* working memory of a long reply that it has stopped reading */
-    struct buf pushes;                /* pushes that wait for the end of a partial reply */
+    struct buf pushes;                /* pushes that wait for the end of the first request's reply */
 };
 
 void client_open(struct clients *clients, int socket, bool encrypted);
@@ -263,6 +263,8 @@ void client_reply_end(struct client *c);
 
 /* Writes an out-of-band message. It is placed between two replies, never inside one. */
 void client_push(struct client *c, const char *bytes, size_t len);
+/* The same behind the reply to its first request, which must exist. */
+void client_push_after_reply(struct client *c, const char *bytes, size_t len);
 /* Called once a second. Closes the client if it has timed out or exceeds its output buffer limit. */
 void client_tend(struct client *c, int64_t now_us);
 

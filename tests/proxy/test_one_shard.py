@@ -141,6 +141,19 @@ def test_settings_of_the_connection_work_in_multi(sandbox):
     assert conversation(deploy(sandbox, {"one": 1}).proxy) == conversation(sandbox.server())
 
 
+def test_a_pattern_gets_own_messages_after_their_replies_and_none_of_the_sentinels(sandbox):
+    deployment = deploy(sandbox, {"one": 1})
+    c, direct = deployment.proxy.connect(), deployment.primary("one").connect()
+    c.run("HELLO", 3)
+    c.send("PSUBSCRIBE", "*")
+    c.next_push()
+    direct.run("SUBSCRIBE", "__torc__:hello")
+    direct.read()
+    for command in [("PUBLISH", "news", 1), ("EVAL", "return redis.call('publish', 'news', 1)", 0)] * 50:
+        c.send(*command)
+        assert [c.read_any(), c.read_any()] == [1, [b"pmessage", b"*", b"news", b"1"]]
+
+
 def test_a_failed_transaction_leaves_no_subscription(sandbox):
     deployment = deploy(sandbox, {"one": 1})
     c, commands = deployment.proxy.connect(), [("MULTI",), ("SUBSCRIBE", "news"), ("SET", A, 1), ("EXEC",)]

@@ -64,6 +64,14 @@ static struct membership *membership_at(const struct command *command, size_t in
 
 /* --- messages --- */
 
+/* Redis sends a client its own message after the reply. With several shards, that reply may wait for a shard
+ * that is down, and must not hold up the messages of the others. */
+static bool may_await_own_message(const struct client *c) {
+    const struct command_spec *spec = c->first ? c->first->spec : NULL;
+    if (likely(spec == NULL) || c->servers->map->shard_count != 1) return false;
+    return spec->route_kind == ROUTE_KIND_CHANNEL || spec->id == CMD_EXEC || spec->acl & ACL_SCRIPTING;
+}
+
 /* A message stays between the two replies of its membership, and otherwise behind the earlier messages. */
 static void hear(struct membership *m, struct slice message) {
     struct subscriber *subscriber = m->subscriber;
@@ -76,7 +84,8 @@ static void hear(struct membership *m, struct slice message) {
         return;
     }
     if (likely(after <= subscriber->told)) {
-        client_push(subscriber->client, message.ptr, message.len);
+        struct client *c = subscriber->client;
+        (may_await_own_message(c) ? client_push_after_reply : client_push)(c, message.ptr, message.len);
         return;
     }
     struct link *at = subscriber->commands.prev;

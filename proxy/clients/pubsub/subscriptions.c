@@ -26,6 +26,7 @@
 #include "common/base/panic.h"
 #include "common/kernels/glob.h"
 #include "common/metrics/info_text.h"
+#include "common/protocol/own_requests.h"
 #include "common/resp/resp_reply.h"
 #include "common/sites/channels.h"
 #include "proxy/clients/pubsub/subscriber_counts.h"
@@ -734,6 +735,8 @@ static struct channel *subscription_of(struct subscriptions *s, struct slice pus
         return NULL;
     if (!resp_token_next(&at, end, &name)) return NULL;
     if (kind == KIND_PATTERN && !resp_token_next(&at, end, &published)) return NULL;
+    if (kind == KIND_PATTERN && slice_eq(published.text, SLICE(HELLO_CHANNEL)))
+        return NULL; /* the sentinels' */
     *channel = kind == KIND_PATTERN ? published.text : name.text;
     return map_get(&s->channels, key_of(s, kind, name.text));
 }
