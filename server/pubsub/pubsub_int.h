@@ -2,10 +2,12 @@
 #ifndef TORC_PUBSUB_PUBSUB_INT_H
 #define TORC_PUBSUB_PUBSUB_INT_H
 
+#include "common/base/hash.h"
 #include "common/base/list.h"
 #include "common/base/map.h"
 #include "server/keyspace/request/unit.h"
 #include "server/pubsub/bundle.h"
+#include "server/pubsub/count_table.h"
 #include "server/pubsub/tail.h"
 
 /* A name with subscribers: gone with the last of them. */
@@ -35,11 +37,11 @@ struct subscription {
 };
 
 struct pubsub_member {
-    struct map names[PUBSUB_KINDS];  /* name → subscription */
-    struct link order[PUBSUB_KINDS]; /* subscriptions, by order of subscribing */
-    struct map *proxy_counts;        /* owned, one for each kind; NULL: it reports none */
-    size_t bytes;                    /* memory that the subscriptions take */
-    struct resp_writer waiting;      /* messages that wait for the end of the session's own command */
+    struct map names[PUBSUB_KINDS];   /* name → subscription */
+    struct link order[PUBSUB_KINDS];  /* subscriptions, by order of subscribing */
+    struct count_table *proxy_counts; /* owned, one for each kind; NULL: it reports none */
+    size_t bytes;                     /* memory that the subscriptions take */
+    struct resp_writer waiting;       /* messages that wait for the end of the session's own command */
 };
 
 struct pubsub {
@@ -48,8 +50,9 @@ struct pubsub {
     struct {
         struct map names; /* name → channel */
         struct link all;
-        struct map proxy_counts; /* the sums of the members' */
+        struct count_table proxy_counts; /* the sums of the members' */
     } kinds[PUBSUB_KINDS];
+    struct hash_secret counts_secret;
     struct buf message; /* the one being encoded; its memory is used again */
     int notify;         /* option notify-keyspace-events: enum notify_class */
     struct unit_observer observer;

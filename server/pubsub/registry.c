@@ -32,10 +32,9 @@ struct pubsub *pubsub_create(void) {
 void pubsub_start(struct pubsub *ps, struct keyspace *ks, struct exec *exec) {
     ps->keyspace = ks;
     ps->exec = exec;
-    for (int k = 0; k < PUBSUB_KINDS; k++) {
+    for (int k = 0; k < PUBSUB_KINDS; k++)
         map_init(&ps->kinds[k].names, rng_next(&ks->rng));
-        map_init(&ps->kinds[k].proxy_counts, ps->kinds[k].names.seed);
-    }
+    hash_secret_draw(&ps->counts_secret, &ks->rng);
     map_init(&ps->downlinks, 0);
     map_init(&ps->ordered_downlinks, 0);
     map_init(&ps->ordered_publishers, 0);
@@ -45,7 +44,6 @@ void pubsub_start(struct pubsub *ps, struct keyspace *ks, struct exec *exec) {
 void pubsub_destroy(struct pubsub **ps) {
     for (int k = 0; k < PUBSUB_KINDS; k++) {
         must((*ps)->kinds[k].names.count == 0 && (*ps)->kinds[k].proxy_counts.count == 0);
-        map_deinit(&(*ps)->kinds[k].proxy_counts);
         map_deinit(&(*ps)->kinds[k].names);
     }
     bundles_deinit(*ps);
@@ -152,32 +150,28 @@ bool pubsub_unsubscribe(struct pubsub *ps, struct session *s, enum pubsub_kind k
 /* --- the subscribers at proxies ---
  *
  * A downlink tells every server how many clients it has for each name, whether or not it subscribes to that
- * name there. These numbers count in place of its own subscriptions. The maps store them in place of
- * pointers. */
-
-#define ENTRY_BYTES 32 /* of a map, besides the name */
-
-static size_t get_number(const struct map *m, struct slice name) {
-    return m->count ? (uintptr_t)map_get(m, name) : 0;
-}
-
-static void set_number(struct map *m, struct slice name, size_t number) {
-    if (number)
-        map_put(m, name, (void *)(uintptr_t)number);
-    else
-        map_remove(m, name);
-}
+ * name there. These numbers count in place of its own subscriptions. Names with the same hash would share a
+ * number. The hash is secret, so the chance of that is one in 2^64 for each pair. */
 
 size_t pubsub_proxy_count(const struct pubsub *ps, enum pubsub_kind kind, struct slice name) {
-    return get_number(&ps->kinds[kind].proxy_counts, name);
+    const struct count_table *sums = &ps->kinds[kind].proxy_counts;
+    return sums->count ? count_table_get(sums, hash_slice(&ps->counts_secret, name)) : 0;
 }
 
 static void set_count(struct pubsub *ps, struct pubsub_member *m, enum pubsub_kind kind, struct slice name,
                       size_t count) {
-    size_t before = get_number(&m->proxy_counts[kind], name), bytes = 2 * (name.len + ENTRY_BYTES);
-    m->bytes += (count ? bytes : 0) - (before ? bytes : 0);
-    set_number(&ps->kinds[kind].proxy_counts, name, pubsub_proxy_count(ps, kind, name) - before + count);
-    set_number(&m->proxy_counts[kind], name, count);
+    struct count_table *sums = &ps->kinds[kind].proxy_counts, *own = &m->proxy_counts[kind];
+    uint64_t hash = hash_slice(&ps->counts_secret, name);
+    count_table_set(sums, hash, count_table_get(sums, hash) - count_table_get(own, hash) + count);
+    count_table_set(own, hash, count);
+}
+
+/* Its own tables, and as much again for its share of the sums. */
+static size_t counts_bytes(const struct pubsub_member *m) {
+    size_t cells = 0;
+    for (int kind = 0; m->proxy_counts && kind < PUBSUB_KINDS; kind++)
+        cells += m->proxy_counts[kind].cap;
+    return 2 * cells * sizeof(struct count_cell);
 }
 
 bool pubsub_reports_counts(const struct session *s) {
@@ -192,9 +186,7 @@ bool pubsub_take_counts(struct pubsub *ps, struct call *call) {
     if (in.damaged || (has_other_shards && !ps->keyspace->conf.slotted)) return false;
     if (!pubsub_reports_counts(s)) {
         if (s->flags & SESSION_SUBSCRIBED) return false;
-        member_of(ps, s)->proxy_counts = mem_alloc(PUBSUB_KINDS * sizeof(struct map));
-        for (int kind = 0; kind < PUBSUB_KINDS; kind++)
-            map_init(&s->pubsub->proxy_counts[kind], s->pubsub->names[kind].seed);
+        member_of(ps, s)->proxy_counts = mem_zalloc(PUBSUB_KINDS * sizeof(struct count_table));
     }
     while (in.rest.len) {
         enum pubsub_kind kind = (enum pubsub_kind)fields_number(&in, PUBSUB_KINDS - 1);
@@ -210,13 +202,8 @@ bool pubsub_take_counts(struct pubsub *ps, struct call *call) {
 }
 
 static void forget_counts(struct pubsub *ps, struct pubsub_member *m) {
-    struct slice name;
-    void *count;
-    for (int kind = 0; m->proxy_counts && kind < PUBSUB_KINDS; kind++) {
-        for (size_t cursor = 0; map_next(&m->proxy_counts[kind], &cursor, &name, &count);)
-            set_count(ps, m, kind, name, 0);
-        map_deinit(&m->proxy_counts[kind]);
-    }
+    for (int kind = 0; m->proxy_counts && kind < PUBSUB_KINDS; kind++)
+        count_table_withdraw(&ps->kinds[kind].proxy_counts, &m->proxy_counts[kind]);
     mem_free(m->proxy_counts);
     m->proxy_counts = NULL;
 }
@@ -262,7 +249,8 @@ bool pubsub_session_all(const struct session *s,
 }
 
 size_t pubsub_session_bytes(const struct session *s) {
-    return s->pubsub ? sizeof(*s->pubsub) + s->pubsub->bytes + s->pubsub->waiting.chunk_bytes : 0;
+    const struct pubsub_member *m = s->pubsub;
+    return m ? sizeof(*m) + m->bytes + counts_bytes(m) + m->waiting.chunk_bytes : 0;
 }
 
 size_t pubsub_count(const struct pubsub *ps, enum pubsub_kind kind) {

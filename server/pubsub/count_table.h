@@ -1,0 +1,23 @@
+/* Numbers of subscribers by the 64-bit hash of a name. The name is not kept, so an entry's size is fixed. */
+#ifndef TORC_PUBSUB_COUNT_TABLE_H
+#define TORC_PUBSUB_COUNT_TABLE_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+/* All zero is an empty table. It holds memory only while it has entries. */
+struct count_table {
+    struct count_cell {
+        uint64_t hash;
+        size_t number; /* 0: the cell is free */
+    } * cells;         /* owned */
+    size_t cap, count; /* cap is 0 or a power of two */
+};
+
+size_t count_table_get(const struct count_table *t, uint64_t hash); /* 0: not there */
+/* A number of 0 removes the entry. */
+void count_table_set(struct count_table *t, uint64_t hash, size_t number);
+/* Subtracts the numbers of `part` from those of `sums`, which includes them, and empties `part`. */
+void count_table_withdraw(struct count_table *sums, struct count_table *part);
+
+#endif
