@@ -4,6 +4,7 @@
 #include "common/io/io_shm.h"
 #include "server/keyspace/request/watch.h"
 #include "server/net/net_int.h"
+#include "server/pubsub/pubsub.h"
 
 #define ACTIVE_MS       512  /* active_clients counts those that sent something within this time */
 #define RESTING_CLIENTS 1000 /* so many can be looked at in one tick */
@@ -29,7 +30,7 @@ static bool is_idle(const struct net *net, const struct client *c, int64_t now_m
     uint64_t exempt =
         SESSION_BLOCKED | SESSION_SUBSCRIBED | SESSION_REPLICA | SESSION_PRIMARY | SESSION_MONITOR;
     return net->conf.timeout_s && !(c->session.flags & exempt) && !c->is_kept_alive &&
-           now_ms - c->active_ms > (int64_t)net->conf.timeout_s * 1000;
+           !pubsub_reports_counts(&c->session) && now_ms - c->active_ms > (int64_t)net->conf.timeout_s * 1000;
 }
 
 /* Looks at a tenth of the clients for each of `ticks`, so that each is seen once a second and no turn is
