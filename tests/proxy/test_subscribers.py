@@ -69,6 +69,81 @@ def test_counts_are_those_of_clients(sandbox):
     wait_until(lambda: in_every_form(clients[0], "PUBLISH", "news", 1) == [6] * 7, "a dead proxy's clients no longer count")
 
 
+def send_for_each(listener, verb, channels):
+    """The proxy reads a hundred commands at once, and so in one turn."""
+    for first in range(0, len(channels), 100):
+        batch = channels[first:first + 100]
+        listener.socket.sendall(b"".join(encode((verb, channel)) for channel in batch))
+        assert [listener.read()[1].decode() for _ in batch] == batch
+
+
+def test_a_shard_pays_little_for_the_channels_that_it_does_not_order(sandbox):
+    deployment = Deployment(sandbox, {"one": 2, "two": 2}, sentinels=1, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE)
+    deployment.start(replicate=False)
+    channels, listener = ["%s%0200d" % (TWO, n) for n in range(10000)], listen(deployment.proxy, "SUBSCRIBE", "first")
+
+    def wait_for_count(channel, count):
+        wait_until(lambda: all(server.run("EVAL_RO", CALL, 0, "PUBSUB", "NUMSUB", channel)[1] == count for server in deployment.servers),
+                   "all servers have the count")
+
+    def costs():
+        return [(server.info("memory")["used_memory"], server.info("stats")["total_commands_processed"]) for server in deployment.groups["two"]]
+
+    wait_for_count("first", 1)
+    before = costs()
+    send_for_each(listener, "SUBSCRIBE", channels)
+    wait_for_count(channels[-1], 1)
+    for (memory, commands), (former_memory, former_commands) in zip(costs(), before):
+        assert memory - former_memory < 120 * len(channels)  # less than a name takes
+        assert commands - former_commands < len(channels) / 10
+
+    send_for_each(listener, "UNSUBSCRIBE", channels[1:])
+    client = deployment.proxy.connect()
+    for group in ("two", "one"):
+        deployment.hand_over(group)
+        assert in_every_form(client, "PUBLISH", channels[0], group) == [1] * 7
+        assert in_every_form(client, "PUBLISH", channels[1], group) == [0] * 7
+        assert [listener.read()[-1] for _ in range(7)] == [group.encode()] * 7
+
+
+def test_the_timeout_for_idle_clients_spares_the_counts(sandbox):
+    deployment, other = start(sandbox)
+    listener, server = listen(other, "SUBSCRIBE", ONE), deployment.primary("two")
+
+    def downlinks():
+        return [client["id"] for client in server.client().client_list() if client["resp"] == "3"]
+
+    before, idle = downlinks(), server.connect()
+    idle.run("CONFIG", "SET", "timeout", 1)
+    assert is_disconnected(idle) and is_disconnected(server.connect())
+    assert before and downlinks() == before and listener.run("PING")[0] == b"pong"
+
+
+@pytest.mark.parametrize("old", ["one", "two", "proxy"])
+def test_counts_beside_the_latest_release(sandbox, latest_release, old):
+    programs = {"old_proxy": latest_release / "torc-proxy"} if old == "proxy" else {"old_server": (old, latest_release / "torc-server")}
+    deployment, other = start(sandbox, **programs)
+    for channel in (ONE, TWO):
+        listeners = [listen(proxy, "SUBSCRIBE", channel) for proxy in (deployment.proxy, other, other)]
+        for client in (deployment.proxy.connect(), other.connect()):
+            assert in_every_form(client, "PUBSUB", "NUMSUB", channel) == [[channel.encode(), 3]] * 7
+            assert in_every_form(client, "PUBLISH", channel, "heard") == [3] * 7
+            assert all(listener.read()[-1] == b"heard" for listener in listeners * 7)
+
+
+def test_a_server_that_declines_counts_gets_the_subscriptions_of_its_slots(sandbox):
+    deployment, other = start(sandbox)
+    listener, server = listen(other, "SUBSCRIBE", TWO), deployment.primary("two")
+    for rule, channels in (("-client|capa", [TWO]), ("+client|capa", [])):
+        server.run("ACL", "SETUSER", "default", rule)
+        for client in server.client().client_list():
+            if client["resp"] == "3":
+                server.run("CLIENT", "KILL", "ID", client["id"])
+        wait_until(lambda expected=channels: server.run("PUBSUB", "CHANNELS", TWO) == expected and
+                   server.run("EVAL", CALL, 0, "PUBSUB", "NUMSUB", TWO)[1] == 1, "the server counts the subscriber")
+        assert other.run("EVAL", CALL, 1, TWO, "PUBLISH", TWO, rule) == 1 and listener.read()[-1] == rule.encode()
+
+
 def test_a_server_takes_counts_only_for_the_channels_of_their_user(sandbox):
     server = sandbox.server()
     server.run("ACL", "SETUSER", "app", "on", ">secret", "&own", "+@all")

@@ -174,6 +174,7 @@ static void on_barrier_passed(struct request *r) {
 }
 
 static void ping_downlinks(struct subscriptions *s) {
+    channels_send_counts(s);
     LIST_EACH(struct downlink, d, &s->downlinks.open, link) {
         struct backend *b = d->backend;
         if (b->upstream->primary || d->pinged_barrier != d->passed_barrier || d->pinged_barrier == s->barrier)
@@ -181,6 +182,10 @@ static void ping_downlinks(struct subscriptions *s) {
         d->pinged_barrier = s->barrier;
         backend_send_words(b, request_new(s->thread, NULL, on_barrier_passed, b), &SLICE("PING"), 1);
     }
+}
+
+void subscribers_on_turn_end(struct io_timer *timer) {
+    ping_downlinks(LIST_OWNER(timer, struct subscriptions, turn_end));
 }
 
 void subscribers_renew_barriers(struct subscriptions *s) {
@@ -461,8 +466,7 @@ static void await_barrier(struct subscriptions *s, struct command *command) {
     command->barrier = ++s->barrier;
     command->since_us = io_now_us(s->thread->io);
     list_append(&s->unsettled, &command->unsettled);
-    channels_send_counts(s);
-    ping_downlinks(s);
+    io_timer_set(s->thread->io, &s->turn_end, command->since_us);
 }
 
 static void queue_reply(struct subscriptions *s, struct command *command, const struct command_spec *spec,

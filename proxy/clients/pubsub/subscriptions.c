@@ -51,6 +51,7 @@
 static void map_changed(struct map_listener *l, const struct topology *old, const struct topology *now);
 static void deliver_withheld(void *owner, struct slice message);
 static void report_gap(void *owner, const char *shard);
+static void relocate_channels(struct subscriptions *s);
 
 struct subscriptions *subscriptions_create(struct clients *clients) {
     struct subscriptions *s = mem_zalloc(sizeof(*s));
@@ -62,6 +63,7 @@ struct subscriptions *subscriptions_create(struct clients *clients) {
     list_init(&s->unsettled);
     list_init(&s->closing);
     list_init(&s->partial);
+    io_timer_init(&s->turn_end, subscribers_on_turn_end);
     channel_moves_init(&s->moves);
     servers_listen(s->servers, &s->listener);
     map_init(&s->channels, (uint64_t)io_wall_us(t->io) * (t->index + 1u));
@@ -75,6 +77,7 @@ struct subscriptions *subscriptions_create(struct clients *clients) {
 void subscriptions_destroy(struct subscriptions **subscriptions) {
     struct subscriptions *s = *subscriptions;
     must(s->channels.count == 0);
+    io_timer_cancel(s->thread->io, &s->turn_end);
     map_deinit(&s->channels);
     map_deinit(&s->patterns);
     channel_moves_deinit(&s->moves);
@@ -179,6 +182,26 @@ static void put_count(const struct subscriptions *s, struct buf *counts, const s
     fields_put_number(counts, ch->clients);
 }
 
+/* A single shard accepts counts even without cluster mode, which says nothing about a second one. */
+static bool have_all_accepted_counts(struct subscriptions *s) {
+    LIST_EACH(const struct downlink, d, &s->downlinks.open, link) {
+        if (d->counts == COUNTS_UNUSED && !d->must_reopen) return false;
+    }
+    TOPOLOGY_FOR(i, s->servers->map) {
+        const struct downlink *d = downlink_of(servers_upstream(s->servers, i));
+        if (d == NULL || d->counts != COUNTS_ACCEPTED) return false;
+    }
+    return topology_shards(s->servers->map) > 1;
+}
+
+/* A server that is down or busy changes nothing, so that an outage does not move every channel. */
+static void note_answer_to_offer(struct subscriptions *s, bool is_accepted) {
+    bool all_take_counts = is_accepted && (s->all_take_counts || have_all_accepted_counts(s));
+    if (all_take_counts == s->all_take_counts) return;
+    s->all_take_counts = all_take_counts;
+    relocate_channels(s);
+}
+
 static void on_counts_answered(struct request *r) {
     struct backend *b = r->owner;
     struct downlink *d = b->owner;
@@ -186,8 +209,9 @@ static void on_counts_answered(struct request *r) {
     if (d == NULL) return;
     if (d->counts == COUNTS_OFFERED) {
         d->counts = is_accepted ? COUNTS_ACCEPTED : COUNTS_UNUSED;
-        if (is_accepted)
-            subscriber_counts_note_server(subscriptions_of(b)->clients->subscriber_counts, b->upstream, 1);
+        struct subscriptions *s = subscriptions_of(b);
+        if (is_accepted) subscriber_counts_note_server(s->clients->subscriber_counts, b->upstream, 1);
+        if (!d->must_reopen && !(r->flags & REQUEST_FAILED)) note_answer_to_offer(s, is_accepted);
     }
     d->must_reopen |= is_accepted != (d->counts == COUNTS_ACCEPTED);
 }
@@ -456,11 +480,15 @@ static void choose_servers(struct subscriptions *s, struct channel *ch) {
     bool is_ordered = subscriptions_are_ordered(s->servers);
     uint32_t place = place_of(s->servers, ch->kind, name_of(ch));
     /* If its home has changed, some servers still use the former place. */
-    if (place != ch->place && ch->place < SLOTS_COUNT) ch->counted_place = ch->place;
+    if (place != ch->place && ch->place < SLOTS_COUNT) {
+        ch->counted_place = ch->place;
+        ch->has_changed_home = true;
+    }
     ch->place = place;
     ch->owner = servers_owner(s->servers, place);
-    ch->counted =
-        is_ordered && ch->kind == KIND_CHANNEL ? servers_owner(s->servers, ch->counted_place) : NULL;
+    bool needs_counted =
+        is_ordered && ch->kind == KIND_CHANNEL && (ch->has_changed_home || !s->all_take_counts);
+    ch->counted = needs_counted ? servers_owner(s->servers, ch->counted_place) : NULL;
     ch->second = s->servers->router.copies > 1 ? copy_events_substitute(&s->copy_events, name_of(ch)) : NULL;
     if (!map->has_migrated) return;
     if (ch->kind == KIND_CHANNEL) ch->second = channel_moves_source(&s->moves, place, ch->epoch);

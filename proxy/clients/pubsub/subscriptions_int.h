@@ -24,17 +24,18 @@ struct channel {
     unsigned clients;       /* members that are not leaving; with none, it is subscribed at no server */
     struct upstream *owner; /* NULL: everywhere, or nobody owns the slot */
     const struct upstream *second; /* the other side of a move, a substitute, or NULL; only compared */
-    /* Scripts and older proxies publish at the slot of the channel's name, and count its subscribers there.
-     */
+    /* Scripts and older proxies publish at the slot of the channel's name. A server that takes no counts
+     * needs a subscription there. */
     uint32_t place, counted_place;
-    const struct upstream *counted; /* the owner of `counted_place` */
+    const struct upstream *counted; /* the owner of `counted_place`; NULL: it needs no subscription */
     uint64_t epoch;                 /* servers.epoch at which it was subscribed */
     const struct upstream *sender;  /* of a sharded one: where its last message came from; only compared */
     struct buf waiting;             /* messages from another server, which must not overtake those */
     bool everywhere;
-    bool gets_events; /* keyspace events can match it */
-    bool confirmed;   /* of a sharded one: its owner has it */
-    struct buf key;   /* mark and name */
+    bool has_changed_home; /* `counted_place` is its former place */
+    bool gets_events;      /* keyspace events can match it */
+    bool confirmed;        /* of a sharded one: its owner has it */
+    struct buf key;        /* mark and name */
 };
 
 struct subscriptions {
@@ -55,18 +56,20 @@ struct subscriptions {
     bool broken;               /* a downlink was lost */
     bool moved;                /* a sharded channel was refused because its slot is somewhere else */
     bool refused;              /* or for another reason */
+    bool all_take_counts; /* all shards have accepted VERB_SUBSCRIBERS, and no server has declined it since */
     int64_t asked_again_us;
     int64_t waiting_us; /* when a channel last began to have waiting messages; 0: none has any */
     struct buf key;     /* scratch space */
     struct buf counts;  /* the next argument of VERB_SUBSCRIBERS */
 
     /* subscribers.c */
-    struct link unsettled; /* commands that wait for downlinks */
-    struct link closing;   /* subscribers that may have missed a message */
-    struct link partial;   /* subscribers that have missing_shards */
-    uint64_t barrier;      /* the latest */
-    bool awaits_merge;     /* a command waits only for messages that this thread holds back */
-    size_t unlogged;       /* subscribers that were disconnected since the last tick */
+    struct link unsettled;    /* commands that wait for downlinks */
+    struct link closing;      /* subscribers that may have missed a message */
+    struct link partial;      /* subscribers that have missing_shards */
+    uint64_t barrier;         /* the latest */
+    struct io_timer turn_end; /* the commands of a turn share their counts' verb and their PINGs */
+    bool awaits_merge;        /* a command waits only for messages that this thread holds back */
+    size_t unlogged;          /* subscribers that were disconnected since the last tick */
 };
 
 static inline struct slice name_of(const struct channel *ch) {
@@ -112,6 +115,7 @@ void subscribers_disconnect(struct subscriptions *s, const struct channel *ch, u
 void subscribers_settle(struct subscriptions *s);
 /* Channels have changed servers, so the waiting commands need new confirmations. */
 void subscribers_renew_barriers(struct subscriptions *s);
+void subscribers_on_turn_end(struct io_timer *timer);
 void subscribers_tend(struct subscriptions *s);
 
 #endif
