@@ -3,8 +3,8 @@
  * It is address space in which zeros are valid empty tables, so reading costs nothing. A table must be
  * *opened* before it is written, which charges its page. Database 0, and any other once it is large, has
  * all tables open, in a huge page, because each lookup reads one of them at random. */
-#include "server/keyspace/database.h"
 #include "common/base/mem.h"
+#include "server/keyspace/database.h"
 #include <unistd.h>
 
 #define TABLES_BYTES (SLOTS_COUNT * sizeof(struct keytable))
