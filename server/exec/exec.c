@@ -192,6 +192,18 @@ static inline bool may_configure(const struct command_spec *spec) {
     return spec->flags & (COMMAND_ADMIN | COMMAND_NOSCRIPT) && !(spec->acl & ACL_SCRIPTING);
 }
 
+/* Judges by an upper bound of call_request_bytes. The early return also keeps the compiler from vectorising
+ * the loop, whose setup costs more than the few arguments of most requests. */
+static inline bool request_may_exceed(const struct call *call, uint64_t limit) {
+    size_t bytes = 16;
+    const struct slice *arg = call->argv, *end = arg + call->argc;
+    do {
+        bytes += 16 + arg->len;
+        if (unlikely(bytes > limit)) return true;
+    } while (++arg < end);
+    return false;
+}
+
 static inline void count(struct exec *x, struct call *call, uint64_t took, bool failed) {
     struct command_stats *stats = &x->stats[call->spec->id];
     stats->calls++;
@@ -211,22 +223,12 @@ static inline void count(struct exec *x, struct call *call, uint64_t took, bool 
     if (unlikely(may_configure(call->spec))) exec_look_at_switches(x);
     if (unlikely(took >= x->observed_cycles)) tell_after(x, call, took);
     if (unlikely(x->sample_in-- == 0)) take_sample(x, call);
+    if (unlikely(call->reply_bytes >= x->reply_limit || request_may_exceed(call, x->request_limit)))
+        hooks_notify(x, EXEC_LARGE, call);
 }
 
 void exec_count(struct exec *x, struct call *call, uint64_t took, bool failed) {
     count(x, call, took, failed);
-}
-
-/* Judges by an upper bound of call_request_bytes. The early return also keeps the compiler from vectorising
- * the loop, whose setup costs more than the few arguments of most requests. */
-static inline bool request_may_exceed(const struct call *call, uint64_t limit) {
-    size_t bytes = 16;
-    const struct slice *arg = call->argv, *end = arg + call->argc;
-    do {
-        bytes += 16 + arg->len;
-        if (unlikely(bytes > limit)) return true;
-    } while (++arg < end);
-    return false;
 }
 
 static inline __attribute__((always_inline)) void run(struct exec *x, struct call *call) {
@@ -278,8 +280,6 @@ static inline __attribute__((always_inline)) void run(struct exec *x, struct cal
     size_t output = resp_writer_bytes(call->reply); /* less than before if some was sent while it yielded */
     call->reply_bytes = output > output_before ? output - output_before : 0;
     count(x, call, took, failed);
-    if (unlikely(call->reply_bytes >= x->reply_limit || request_may_exceed(call, x->request_limit)))
-        hooks_notify(x, EXEC_LARGE, call);
 }
 
 void exec_run(struct exec *x, struct call *call) {

@@ -159,6 +159,7 @@ struct followed_task {
 /* A halted request is sent again, and counted then. */
 static void count_task(struct task_meter *meter) {
     struct followed_task *f = LIST_OWNER(meter, struct followed_task, meter);
+    f->call.reply_bytes = meter->reply_bytes;
     if (!(f->call.session->flags & SESSION_HALTED))
         exec_count(f->exec, &f->call, meter->cycles, f->call.reply->error_count != f->errors_before);
     mem_free(f);
@@ -169,12 +170,11 @@ void stats_follow_task(struct exec *x, const struct call *call, uint64_t took) {
     for (int i = 0; i < call->argc; i++)
         bytes += call->argv[i].len;
     struct followed_task *f = mem_alloc(sizeof(*f) + bytes);
-    *f = (struct followed_task){{took, count_task}, x, *call, call->reply->error_count};
+    *f = (struct followed_task){{.cycles = took, .ended = count_task}, x, *call, call->reply->error_count};
     char *at = (char *)(f->words + call->argc);
     for (int i = 0; i < call->argc; at += call->argv[i++].len)
         f->words[i] = (struct slice){memcpy(at, call->argv[i].ptr, call->argv[i].len), call->argv[i].len};
     f->call.argv = f->words;
     f->call.hashes = KEY_HASHES_NONE;
-    f->call.reply_bytes = 0;
     ((struct task *)call->session->wait->owner)->meter = &f->meter;
 }

@@ -186,3 +186,18 @@ def test_abandoned_replies_that_refer_to_a_value_make_no_room(server):
     wait_until(lambda: server.info("memory")["working_memory_bytes"], "the reply waits")
     info = replies(admin, [("CLIENT", "KILL", "ID", idler_id), ("INFO", "memory")])[1]
     assert int(info.split(b"mem_not_counted_for_evict:")[1].split()[0]) < 2 * MB
+
+
+@pytest.mark.parametrize("read", ["KEYS *", "TS.MRANGE - + FILTER room=hall", "SUNION set set", "FT.SEARCH index * LIMIT 0 6000"])
+def test_the_logs_see_the_size_of_a_reply_that_is_built_in_the_background(sandbox, read):
+    client = sandbox.server("--commandlog-reply-larger-than", 50000).connect()
+    client.run("FT.CREATE", "index", "SCHEMA", "n", "NUMERIC")
+    client.run("EVAL", "for i = 1, 6000 do redis.call('HSET', 'hash:' .. i, 'n', i) redis.call('SADD', 'set', 'member:' .. i) "
+               "redis.call('TS.ADD', 'series:' .. i, 1, 1, 'LABELS', 'room', 'hall') end", 0)
+    client.run("DEBUG", "SLICES", "ALL")
+    client.run("HOTKEYS", "START", "METRICS", 1, "NET")
+    assert len(client.run(*read.split())) >= 6000
+    ((_, _, size, words, *_),) = client.run("COMMANDLOG", "GET", 10, "large-reply")
+    assert words == read.encode().split() and size > 50000
+    (figures,) = client.run("HOTKEYS", "GET")  # counts only commands with keys
+    assert (figures[figures.index(b"total-net-bytes") + 1] > size) == read.startswith("SUNION")

@@ -53,7 +53,10 @@ bool task_step(struct keyspace *ks) {
     struct task_meter *meter = task->meter;
     uint64_t began = clock_cycles();
     bool is_done = task->step(task, ks);
-    if (meter) meter->cycles += clock_cycles() - began;
+    if (meter) {
+        meter->cycles += clock_cycles() - began;
+        meter->reply_bytes += resp_writer_bytes(&w->session->reply) - before.sealed_bytes - before.offset;
+    }
     if (!is_done) return true;
     if (meter) meter->ended(meter);
     w->ended = NULL; /* it has freed itself */

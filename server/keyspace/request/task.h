@@ -11,9 +11,10 @@
 
 struct keyspace;
 
-/* Gathers the time of a task's steps, for the statistics of its command. */
+/* Gathers the time and the output of a task's steps, for the statistics of its command. */
 struct task_meter {
     uint64_t cycles;
+    size_t reply_bytes;
     void (*ended)(struct task_meter *meter); /* after the reply, or when the task is cancelled */
 };
 
