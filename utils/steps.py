@@ -107,7 +107,7 @@ FIXTURE_NEEDS = {"peer|redis7|redis8|redis8_with|valkey|redisvl_python": PEERS, 
 # Steps of pytest_files(), by the beginning of their names.
 BUSY_FILES = ("matrix", "laws", "applications", "compression", "differential", "memory", "proxy-messages", "scaling-grow", "view-browser",
               "manual-website", "monitoring-alerts", "disk-paths", "disk-large_requests", "disk-working_memory", "beside",
-              "backup-own_backup", "backup-slow_readers")
+              "backup-own_backup", "backup-slow_readers", "known-pools")
 # These measure or use the programs as they are shipped, as do tests with the last release. All others use the debug build.
 RELEASE_FILES = ("applications", "compression", "containers", "differential", "interop", "manual", "memory", "scaling-grow",
                  "scaling-make_cluster", "search-libraries", "security", "sketches", "view-browser", "beside")
