@@ -15,6 +15,15 @@ from proxy.test_signals import stalled
 pytestmark = pytest.mark.fixed_slots
 
 
+@problem("After a planned failover or a slot move, EXEC")
+def test_the_watch_of_a_long_name_outlasts_a_handover(sandbox):
+    deployment, key = start(sandbox, shards=1, members=2), "k" * 2000
+    client = deployment.proxy.connect()
+    client.run("WATCH", key)
+    deployment.hand_over("one")
+    expect(multi(client, ("INCR", key)), right=[1], known=None)
+
+
 @problem("The queued commands of a MULTI across shards")
 def test_a_transaction_needs_memory_only_where_its_keys_are(sandbox):
     deployment = start(sandbox)
