@@ -1,14 +1,17 @@
 """Passwords and TLS, backups and recovery, and moving data from and to Redis."""
 import pytest
 from backup import test_assess as assessment
+from backup.test_command import start_backup
 from deployment.test_edits import new_tls
+from failover.test_once_across import hold, wait_until_all_count
 from known.problem import expect, expect_at_most, problem
-from known.setups import reply, start
+from known.setups import ONE, TWO, reply, start
 from lib import ROOT, succeeds, two_sites, wait_until
 from lib.file_deployment import FileDeployment
 from lib.imports import start_import
 from lib.repair import wait_until_caught_up
 from lib.resp import replies
+from lib.transactions import send_multi
 from sites.test_standby import crash_main_site, save_before_a_ping
 
 pytestmark = pytest.mark.fixed_slots
@@ -69,6 +72,20 @@ def test_two_passwords_overlap_with_an_aclfile(sandbox):
 
 
 # --- backups and recovery ---
+
+@problem("Through a proxy, the shards seal a BACKUP")
+def test_a_sealed_backup_has_no_half_of_a_transaction(sandbox):
+    deployment = start(sandbox)
+    client, writer = deployment.proxy.connect(), deployment.proxy.connect()
+    start_backup(client)
+    hold(deployment.primary("two"))
+    send_multi(writer, [("SET", ONE, "in-the-transaction"), ("SET", TWO, "in-the-transaction")])
+    wait_until_all_count([deployment.primary("two")], "transaction_commit_records", 1)
+    client.run("BACKUP", "SEAL")
+    manifests = client.run("BACKUP", "LIST")[2::3]
+    keys = sum(sandbox.server("--preload-file", "aof:" + path.decode()).run("DBSIZE") for path in manifests)
+    expect(keys == 1, right=False, known=True)
+
 
 @problem("After a crash of a main site")
 def test_a_main_site_that_has_lost_no_write_needs_no_operator_after_a_restart_of_the_standby(sites):
