@@ -52,26 +52,41 @@ class Shards:
         wait_until(lambda: "waiting_for_hold" in server.info("clients"), "the union has begun")
         return lambda: (server.run("DEBUG", "SLICES", "LONG"), union.read())
 
-    def hold_before_commit(self, *command):
-        """Only a has its lock. Returns the client, and a function that lets b go on."""
+    def pass_probe(self, command):
+        """The probe has passed a and b, and waits at c. Returns the client, and a function that lets c go on."""
+        before = {server: count(server, "transaction_prepares") for server in (self.a, self.b)}
         client, release_b = self.connect(), self.begin_long_command("b")
         client.send(*command)
-        wait_until(lambda: count(self.a, "transaction_prepares"), "the probe has passed a")
+        wait_until(lambda: count(self.a, "transaction_prepares") > before[self.a], "the probe has passed a")
         release_c = self.begin_long_command("c")
         release_b()
-        wait_until(lambda: count(self.b, "transaction_prepares"), "the probe has passed b")
-        release_b = self.begin_long_command("b")
+        wait_until(lambda: count(self.b, "transaction_prepares") > before[self.b], "the probe has passed b")
+        return client, release_c
+
+    def failures(self):
+        return count(self.c, "transactions_failed")
+
+    def hold_before_commit(self, *command):
+        """Only a has its lock, until the attempt fails two seconds later. Returns the client, and a function that lets b go on."""
+        (client, release_c), failures = self.pass_probe(command), self.failures()
+        self.b.pause()
         release_c()
-        wait_until(lambda: count(self.a, "transaction_locks") and count(self.c, "transaction_batches") > 1, "a has its lock")
-        return client, release_b
+        wait_until(lambda: count(self.a, "transaction_locks") or self.failures() > failures, "a has its lock")
+        return client, self.b.resume
 
     def hold_after_commit(self, *command):
-        """Only a has not applied the command, until CLIENT UNPAUSE."""
+        """Only a has not applied the command, until CLIENT UNPAUSE. A busy machine can need several tries."""
+        failures = self.failures()
         client, release_b = self.hold_before_commit(*command)
         self.a.run("CLIENT", "PAUSE", 600000, "WRITE")
         release_b()
-        wait_until(lambda: self.stored(1) != b"old", "b has applied the command")
-        return client
+        wait_until(lambda: self.stored(1) != b"old" or self.failures() > failures, "b has applied the command")
+        if self.failures() == failures:
+            return client
+        self.a.run("CLIENT", "UNPAUSE")
+        client.read()
+        self.fill()
+        return self.hold_after_commit(*command)
 
 
 @pytest.mark.quick
@@ -155,6 +170,17 @@ def test_a_shard_that_cannot_write_locks_no_other(sandbox, group):
         client.send("FLUSHALL")
         wait_until(lambda: shards.stored(0) != b"old" or count(shards.c, "transactions_failed"), "an attempt has failed")
         assert (shards.stored(0), count(shards.a, "transaction_lock_waits")) == (b"old", 0)
+    assert (client.read(), shards.values()) == (b"OK", EMPTY)
+
+
+def test_a_long_command_after_the_probe_locks_no_other_shard(sandbox):
+    shards = Shards(sandbox)
+    client, release_c = shards.pass_probe(["FLUSHALL"])
+    release_b = shards.begin_long_command("b")
+    release_c()
+    wait_until(shards.failures, "the attempt has failed")
+    assert shards.stored(0) == b"old"
+    release_b()
     assert (client.read(), shards.values()) == (b"OK", EMPTY)
 
 

@@ -5,7 +5,7 @@
  * Each attempt therefore has two batches:
  *
  *      the probe     each shard waits for its turn, locks, unlocks at once, and answers when that is safe
- *      the commit    each shard keeps its lock. One that would have to wait, except for other work, refuses
+ *      the commit    each shard keeps its lock. One that would have to wait, except for a young lock, refuses
  */
 #ifndef TORC_TRANSACTION_ALL_KEYS_H
 #define TORC_TRANSACTION_ALL_KEYS_H

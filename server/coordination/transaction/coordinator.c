@@ -505,7 +505,7 @@ static void await_execution(struct batch *b, size_t key_count) {
                                     .keys = b->own_keys.keys,
                                     .key_count = key_count,
                                     .values = b->own_values,
-                                    .refuses_holds = b->all_keys.command.spec && !b->all_keys.is_probe,
+                                    .is_impatient = b->all_keys.command.spec && !b->all_keys.is_probe,
                                     .turn = on_execute_turn};
     lock_queue_enter(b->parts->lock_queue, &b->turn);
 }

@@ -353,14 +353,15 @@ static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
         q->stats.stuck++;
         r->error = LOCK_STUCK_ERROR;
         give_turn(q, w, LOCK_REFUSED);
+    } else if (r->is_impatient &&
+               (lock ? q->keyspace->now_ms - lock->since_ms >= HALT_AFTER_MS : is_held(q, r))) {
+        r->error = HELD_ERROR;
+        give_turn(q, w, LOCK_REFUSED);
     } else if (lock || (r->purpose == LOCK_TO_PREPARE && is_earmarked(q, r))) {
         q->stats.request_waits += !w->counted;
         w->counted = w->awaits_work = true;
         if (w->values.large == NULL) fetch_release(&w->values); /* the lock's holder may need that budget */
         earmark(q, &w->needs);
-    } else if (r->refuses_holds && entries_in_use.count == 0 && is_held(q, r)) {
-        r->error = HELD_ERROR;
-        give_turn(q, w, LOCK_REFUSED);
     } else if (is_held(q, r)) {
         w->awaits_disk = budget_delays(q->keyspace->budget, GROWTH_FETCH);
         w->awaits_work = entries_in_use.count != 0;

@@ -219,7 +219,7 @@ static void await_turn(struct job *job, enum job_stage stage,
         job->turn.purpose = LOCK_TO_PREPARE;
         job->turn.keys = job->keys.keys;
         job->turn.key_count = job->keys.count;
-        job->turn.refuses_holds = job->all_keys.command.spec && !job->all_keys.is_probe;
+        job->turn.is_impatient = job->all_keys.command.spec && !job->all_keys.is_probe;
         job->turn.values = job->flags & PREPARE_NO_VALUES         ? LOCK_NO_VALUES
                            : job->flags & PREPARE_MARKED_VALUES   ? LOCK_MARKED_VALUES
                            : job->flags & PREPARE_VALUES_THAT_FIT ? LOCK_VALUES_THAT_FIT
