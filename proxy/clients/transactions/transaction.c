@@ -546,6 +546,7 @@ static void repeat_watched(struct transaction *t) {
     }
     private_drop(c);
     c->flags |= CLIENT_LOST;
+    if (t->tries <= 1) t->begun_us = io_now_us(c->thread->io); /* it may have waited long for a lock */
     retry_after(c->thread, &t->retry, t->tries, renew_watches);
 }
 

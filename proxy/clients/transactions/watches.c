@@ -237,24 +237,30 @@ static void note_refusal(struct sending *s, struct watched *key, const struct re
     }
 }
 
+static void note_watcher(struct watched *key) {
+    key->has_begun = true;
+    key->server_id = key->conn->server_id;
+    memcpy(key->run, key->conn->upstream->identity.run, sizeof(key->run));
+}
+
 static void on_watched(struct request *r) {
     struct sending *s = r->owner;
     struct watched *key = client_of(s) ? &keys_of(s->watches)[r->part] : NULL;
     if (key && r->reply.ptr[0] == '-') {
         note_refusal(s, key, r);
     } else if (key && key->conn && !key->has_begun) {
-        key->has_begun = true;
-        key->server_id = key->conn->server_id;
-        memcpy(key->run, key->conn->upstream->identity.run, sizeof(key->run));
+        note_watcher(key);
     }
     end_part(s);
 }
 
-/* The answer counts only behind a WATCH that has succeeded. */
+/* The answer counts only behind a WATCH that has succeeded, which then stands for the earlier ones. */
 static void on_inquired(struct request *r) {
     struct sending *s = r->owner;
-    if (client_of(s) && keys_of(s->watches)[r->part].conn &&
-        !slice_eq(buf_slice(&r->reply), SLICE("+" VERB_UNDERSTOOD "\r\n")))
+    struct watched *key = client_of(s) ? &keys_of(s->watches)[r->part] : NULL;
+    if (key && key->conn && slice_eq(buf_slice(&r->reply), SLICE("+" VERB_UNDERSTOOD "\r\n")))
+        note_watcher(key);
+    else if (key && key->conn)
         note_error(s, SLICE(""), true);
     end_part(s);
 }
