@@ -17,6 +17,7 @@
 #include "proxy/commands/stats/info.h"
 #include "proxy/ordering/scripts.h"
 #include "proxy/servers/backend.h"
+#include "proxy/users/access.h"
 
 static bool is_routed_by_keys(const struct command_spec *spec) {
     return spec->route == ROUTE_ONE_SLOT || spec->route == ROUTE_SPLIT ||
@@ -109,7 +110,14 @@ static void run_for_connection(struct amendments *a, struct request *whole, cons
     struct client *c = whole->client;
     const struct command_spec *spec = c->last_command = amendments_spec(a);
     const struct request *last = c->last;
-    (spec->route == ROUTE_LOCAL ? local_run : subscriptions_run)(c, spec, argv, argc);
+    /* The user's rights may have changed since the command was queued. */
+    const char *error = c->flags & CLIENT_RESTRICTED ? access_refusal(c, spec, argv, argc, true) : NULL;
+    if (error) {
+        resp_error(client_reply_begin(c), error);
+        client_reply_end(c);
+    } else {
+        (spec->route == ROUTE_LOCAL ? local_run : subscriptions_run)(c, spec, argv, argc);
+    }
     amendments_await_reply(a, last);
 }
 

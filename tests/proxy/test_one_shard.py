@@ -165,6 +165,16 @@ def test_a_failed_transaction_leaves_no_subscription(sandbox):
         c.read()
 
 
+def test_a_queued_subscription_needs_its_right_at_exec(sandbox):
+    proxy = deploy(sandbox, {"one": 1}).proxy
+    c, admin = proxy.connect(), proxy.connect()
+    admin.run("ACL", "SETUSER", "reader", "on", ">secret", "+@all", "&news")
+    assert replies(c, [("AUTH", "reader", "secret"), ("MULTI",), ("SUBSCRIBE", "news")])[-1] == b"QUEUED"
+    admin.run("ACL", "SETUSER", "reader", "resetchannels")
+    assert error_of(c, "EXEC").startswith("NOPERM")
+    assert admin.run("PUBLISH", "news", 1) == 0
+
+
 def test_a_scan_goes_on_inside_and_outside_multi(sandbox):
     c, keys = deploy(sandbox, {"one": 1}).proxy.connect(), {b"key:%d" % i for i in range(300)}
     c.run("MSET", *itertools.chain.from_iterable((key, 1) for key in keys))

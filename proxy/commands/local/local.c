@@ -9,7 +9,6 @@
 #include "common/commands/describe.h"
 #include "common/connection/client_args.h"
 #include "common/connection/fieldsets.h"
-#include "proxy/clients/deferred.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/pubsub/subscriptions.h"
 #include "proxy/clients/tracking/tracking.h"
