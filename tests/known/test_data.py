@@ -73,15 +73,14 @@ def test_an_expired_index_takes_the_documents_of_a_shard_with_a_later_timer(sand
 
 
 @problem("A shard ignores SKIPINITIALSCAN")
-def test_a_shard_that_was_down_skips_its_old_keys(sandbox):
-    deployment = start(sandbox, server_options=("--appendonly", "yes"), proxy_options=("--request-timeout", 500))
-    absent = deployment.primary("two")
-    deployment.proxy.run("HSET", TWO, "n", 1)
-    absent.stop()
-    reply(deployment.proxy, "FT.CREATE", "new", "SKIPINITIALSCAN", "SCHEMA", "n", "NUMERIC")
-    deployment.recover()
-    wait_until(lambda: isinstance(reply(deployment.proxy, "FT.SEARCH", "new", "*"), list) and absent.run("FT._LIST"), "both shards have the index")
-    expect(deployment.proxy.connect().run("FT.SEARCH", "new", "*", "NOCONTENT")[0], right=0, known=1)
+def test_a_shard_that_has_missed_the_definition_skips_its_old_keys(sandbox):
+    deployment = start(sandbox)
+    client, late = deployment.proxy.connect(), deployment.primary("two")
+    client.run("HSET", TWO, "n", 1)
+    late.run("ACL", "SETUSER", "default", "-_ft.sync")
+    assert "has not reached all shards" in reply(deployment.proxy, "FT.CREATE", "new", "SKIPINITIALSCAN", "SCHEMA", "n", "NUMERIC")
+    late.run("ACL", "SETUSER", "default", "+_ft.sync")
+    expect(client.run("FT.SEARCH", "new", "*", "NOCONTENT")[0], right=0, known=1)
 
 
 @problem("In a hashing pool, a query also finds")
