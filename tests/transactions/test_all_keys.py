@@ -173,6 +173,24 @@ def test_a_shard_that_cannot_write_locks_no_other(sandbox, group):
     assert (client.read(), shards.values()) == (b"OK", EMPTY)
 
 
+def flush_while_full(shards):
+    for server in shards.deployment.servers:
+        server.run("CONFIG", "SET", "maxmemory", 1)
+    read = ("MGET", *shards.keys)
+    commands = [SWAP, read, ("FLUSHDB",), read, ("FLUSHALL",), ("SELECT", 1), read]
+    assert replies(shards.connect(), commands) == [b"OK", SWAPPED, b"OK", EMPTY, b"OK", b"OK", EMPTY]
+
+
+def test_full_shards_are_flushed(sandbox):
+    shards = Shards(sandbox)
+    flush_while_full(shards)
+    assert count(shards.c, "transactions_committed") == 3
+
+
+def test_a_full_coordinator_of_the_latest_release_is_flushed(sandbox, latest_release):
+    flush_while_full(Shards(sandbox, older={("c", 0): latest_release / "torc-server"}))
+
+
 def test_a_long_command_after_the_probe_locks_no_other_shard(sandbox):
     shards = Shards(sandbox)
     client, release_c = shards.pass_probe(["FLUSHALL"])

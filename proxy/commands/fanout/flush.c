@@ -27,11 +27,13 @@ static void destroy(struct flush *f) {
     mem_free_sized(f, sizeof(*f));
 }
 
-/* A server is too old, or the proxy or a primary lacks a right or a command that only transactions need. */
+/* A server is too old, or the proxy or a primary lacks a right or a command that only transactions need. An
+ * older server that is full refuses to queue the command. */
 static bool lacks_support(const struct buf *reply) {
     return exec_errors_has(reply, ERROR_NOT_ACROSS_SHARDS) || exec_errors_has(reply, ERROR_UNREADABLE_PART) ||
            exec_errors_has(reply, ERROR_UPGRADE) || exec_errors_has(reply, ERROR_CROSSSLOT) ||
-           exec_errors_has(reply, ERROR_NOPERM) || exec_errors_has(reply, ERROR_UNKNOWN_COMMAND);
+           exec_errors_has(reply, ERROR_OOM) || exec_errors_has(reply, ERROR_NOPERM) ||
+           exec_errors_has(reply, ERROR_UNKNOWN_COMMAND);
 }
 
 static void send_to_each_shard(struct thread *t, struct retry *retry) {
