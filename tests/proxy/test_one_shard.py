@@ -158,7 +158,9 @@ def test_a_failed_transaction_leaves_no_subscription(sandbox):
     deployment = deploy(sandbox, {"one": 1})
     c, commands = deployment.proxy.connect(), [("MULTI",), ("SUBSCRIBE", "news"), ("SET", A, 1), ("EXEC",)]
     assert "Send it outside the transaction" in replies(c, [("WATCH", A), *commands])[-1]
-    assert replies(c, [("PUBLISH", "news", 1), ("GET", A)]) == [0, None]
+    between = [("MULTI",), ("PUBLISH", "news", 1), ("UNSUBSCRIBE", "news"), ("SET", A, 1), ("EXEC",)]
+    assert "between these commands" in replies(c, between)[-1]
+    assert replies(c, [("PUBLISH", "news", 1), ("GET", A), ("PUBSUB", "CHANNELS")]) == [0, None, []]
     deployment.primary("one").run("CONFIG", "SET", "maxmemory", 1)
     assert "OOM" in replies(c, commands)[-1]
     with pytest.raises(ConnectionError):

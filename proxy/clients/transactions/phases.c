@@ -4,13 +4,14 @@
 #include "common/commands/key_search.h"
 #include "proxy/ordering/scripts.h"
 
-enum { READS = 1, WRITES = 2, RUNS_SCRIPT = 4, WATCHES = 8, RUNS = 16, COMMITS = 32 };
+/* Channels count as data. */
+enum { READS = 1, WRITES = 2, RUNS_SCRIPT = 4, WATCHES = 8, USES_DATA = 16, COMMITS = 32 };
 
 /* The accesses of earlier and of later commands that a command cannot pass. */
 static const struct {
     unsigned earlier, later;
 } barriers[] = {
-    [QUEUED_SETTING] = {0, RUNS},
+    [QUEUED_SETTING] = {USES_DATA, USES_DATA},
     [QUEUED_SUBSCRIPTION] = {0, COMMITS},
     [QUEUED_QUERY] = {WRITES, WRITES | WATCHES},
     [QUEUED_PROXY_QUERY] = {WRITES, WRITES | WATCHES},
@@ -20,9 +21,11 @@ static const struct {
 };
 
 static unsigned access_of(const struct command_spec *spec) {
-    if (scripts_runs(spec)) return RUNS_SCRIPT | READS | (spec->flags & COMMAND_READONLY ? 0 : WRITES);
-    if (spec->flags & COMMAND_WRITE) return READS | WRITES;
-    return spec->key_spec_count || command_searches_keys(spec) ? READS : 0;
+    if (scripts_runs(spec))
+        return USES_DATA | RUNS_SCRIPT | READS | (spec->flags & COMMAND_READONLY ? 0 : WRITES);
+    if (spec->flags & COMMAND_WRITE) return USES_DATA | READS | WRITES;
+    if (spec->key_spec_count || command_searches_keys(spec)) return USES_DATA | READS;
+    return spec->acl & ACL_PUBSUB ? USES_DATA : 0;
 }
 
 /* Returns the accesses of the transaction. */
@@ -32,7 +35,7 @@ static unsigned assign_latest(struct queued *commands, unsigned count, bool watc
     while (count > 0) {
         struct queued *q = &commands[--count];
         if (q->kind == QUEUED_ORDINARY) {
-            later |= RUNS | access_of(q->spec);
+            later |= access_of(q->spec);
             continue;
         }
         if (q->kind == QUEUED_LOCAL) {

@@ -6,6 +6,7 @@
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/protocol/own_requests.h"
 #include "common/resp/resp_reply.h"
 #include "common/sites/channels.h"
 #include "proxy/clients/deferred.h"
@@ -60,7 +61,9 @@ static void merge_names(const struct gather *g, struct buf *out) {
         for (int64_t k = 0; k < head.count; k++) {
             const char *start = at;
             if (!resp_token_next(&at, end, &name)) break;
-            if (tracking_is_mailbox(name.text) || map_put(&seen, name.text, &seen)) continue;
+            if (tracking_is_mailbox(name.text) || slice_eq(name.text, SLICE(HELLO_CHANNEL)) ||
+                map_put(&seen, name.text, &seen))
+                continue;
             buf_append(&names, start, (size_t)(at - start));
             count++;
         }
