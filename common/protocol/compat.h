@@ -37,8 +37,6 @@
     X(SEVERAL_SLOTS, "CROSSSLOT Keys in request don't hash to the same slot*") /* server/cluster/gate.c */ \
     X(SEVERAL_SHARDS, "CROSSSLOT Keys in request belong to different shards") /* server/cluster/cluster.h */ \
     X(TOO_LARGE_TO_CROSS, "ERR values too large to cross*")          /* server/coordination/transaction/work_int.h */ \
-    X(NOT_ACROSS_SHARDS, "ERR not allowed across shards*")           /* server/coordination/transaction/needs.c */ \
-    X(UNREADABLE_PART, "ERR A shard cannot read its part*")          /* server/coordination/transaction/participant.c */ \
     X(LOCKED, "TRYAGAIN A key is locked by a transaction*")          /* server/coordination/transaction/lock_queue.h */ \
     X(EXEC_REFUSED, "EXECABORT Transaction discarded because of: *") /* server/exec/exec.c */ \
     X(EXEC_DIRTY, "EXECABORT Transaction discarded because of previous errors*") /* server/exec/multi.c */ \

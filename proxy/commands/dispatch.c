@@ -39,7 +39,6 @@
 #include "proxy/commands/fanout/all_slots.h"
 #include "proxy/commands/fanout/backup.h"
 #include "proxy/commands/fanout/copies.h"
-#include "proxy/commands/fanout/flush.h"
 #include "proxy/commands/fanout/gather.h"
 #include "proxy/commands/fanout/hotkeys.h"
 #include "proxy/commands/fanout/logs.h"
@@ -390,7 +389,6 @@ static void route_all(const struct way *way) {
         series_run(NULL, deferred_create(way->client, way->spec), way->argv, way->argc);
         return;
     }
-    if (flush_take(way->client, way->spec, way->argv, way->argc)) return;
     if (all_slots_applies(way->client, way->spec)) {
         all_slots_run(deferred_create(way->client, way->spec), NULL, multibulk(way, &room), NULL);
         buf_deinit(&room);

@@ -189,10 +189,9 @@ void exec_resume_held(struct session *s);
 /* Makes the blocked commands ready again that were not tried because of this hook. */
 void exec_retry_skipped(struct exec *x, enum hook_rank rank);
 /* For transactions across shards, which wait for locks by themselves: whether another hold stops all access
- * to data, a write to this key, or a proxy's flush or swap. */
+ * to data, or a write to this key. */
 bool exec_holds_all(struct exec *x);
 bool exec_holds_key(struct exec *x, struct database *db, struct slice key);
-bool exec_holds_flush(struct exec *x, const struct command_spec *spec);
 /* For a gate: whether a hold makes the call wait if all gates pass it. It meets them again afterwards. */
 bool exec_will_hold(const struct exec *x, const struct call *call);
 

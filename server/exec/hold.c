@@ -150,16 +150,6 @@ bool exec_holds_key(struct exec *x, struct database *db, struct slice key) {
                                            .db = db});
 }
 
-/* No hold depends on the databases that are swapped. */
-bool exec_holds_flush(struct exec *x, const struct command_spec *spec) {
-    return holds_own_work(
-        x, (struct call){.spec = spec,
-                         .argv = (struct slice[]){slice_of(spec->name), SLICE("0"), SLICE("0")},
-                         .argc = spec->id == CMD_SWAPDB ? 3 : 1,
-                         .command_flags = spec->flags,
-                         .db = keyspace_database(x->keyspace, 0)});
-}
-
 /* --- held sessions --- */
 
 /* Whether a halt helps the other clients of a shared connection: the hold lets some of their requests pass.

@@ -57,7 +57,6 @@ static void need_use(void *owner, const struct key_use *use) {
 static void need_command(struct command *c) {
     const struct command_words *words = &c->words;
     c->needs->all |= may_change_any_key(words);
-    c->needs->uses_data |= words->spec->flags & (COMMAND_READONLY | COMMAND_WRITE | COMMAND_SCRIPT_RUNNER);
     for (int at = 0; (at = command_next_pattern(words->spec, words->argv, words->argc, at)) != 0;)
         need_pattern(c, words->argv[at]);
     command_each_key(words, c->keyspace->conf.databases, need_use, c);
@@ -91,7 +90,7 @@ void lock_needs_of(struct lock_needs *needs, const struct call *call) {
     struct command c = {needs, call->keyspace, {call->spec, call->argv, call->argc, call->db->number}};
     if (needs->slots || needs->names || needs->key_cap > KEPT_KEYS) lock_needs_deinit(needs);
     needs->key_count = 0;
-    needs->all = needs->uses_data = false;
+    needs->all = false;
     if (call->spec->id == CMD_EXEC)
         need_transaction(call, &c);
     else
@@ -122,8 +121,7 @@ static const struct txn_record *older(const struct txn_record *a, const struct t
 }
 
 const struct txn_record *lock_needs_blocker(const struct lock_needs *needs, const struct keyspace *ks) {
-    if (needs->all || ((needs->uses_data || needs->key_count) && txn_lock_of_all_keys(ks)))
-        return txn_record_next(ks, TXN_LOCK, NULL);
+    if (needs->all) return txn_record_next(ks, TXN_LOCK, NULL);
     const struct txn_record *oldest = needs->slots ? txn_oldest_lock_in(ks, needs->slots) : NULL;
     for (size_t i = 0; i < needs->key_count; i++)
         oldest = older(oldest, txn_lock_of(ks, needs->keys[i].db, needs->keys[i].name));

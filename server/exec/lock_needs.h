@@ -3,9 +3,7 @@
  *      a command                   those of its keys
  *      EXEC                        those of its commands, and of its watched keys
  *      a script, SORT, TS.ADD, …   all in the slots of its keys and patterns
- *      FLUSHALL, SWAPDB, …         all
- *
- * Any request that uses data also waits for a lock on all keys. */
+ *      FLUSHALL, SWAPDB, …         all */
 #ifndef TORC_EXEC_LOCK_NEEDS_H
 #define TORC_EXEC_LOCK_NEEDS_H
 
@@ -17,7 +15,7 @@ struct lock_needs {
     struct txn_key *keys; /* owned; the names are borrowed from the request, until lock_needs_keep */
     size_t key_count, key_cap;
     struct slot_set *slots; /* owned; NULL: none */
-    bool all, uses_data;
+    bool all;
     char *names; /* owned */
 };
 

@@ -59,9 +59,6 @@ static bool needs_memory(const struct call *call) {
     case CMD_DISCARD:
     case CMD_QUIT:
     case CMD_RESET: return false;
-    case CMD_FLUSHALL:
-    case CMD_FLUSHDB:
-    case CMD_SWAPDB: return !(call->session->flags & SESSION_COORDINATES); /* the MULTI is the proxy's own */
     default: return true;
     }
 }

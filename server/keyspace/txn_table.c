@@ -45,7 +45,6 @@ static struct locked_key *locked_keys_of(const struct txn_record *lock) {
 }
 
 bool txn_lock_is_in(const struct txn_record *lock, const struct slot_set *slots) {
-    if (txn_keys_are_all(lock->keys, lock->key_count)) return true;
     for (size_t i = 0; i < lock->key_count; i++)
         if (slot_set_has(slots, locked_keys_of(lock)[i].slot)) return true;
     return false;

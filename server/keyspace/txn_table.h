@@ -12,18 +12,11 @@
 #include <stdint.h>
 
 #define TXN_ANY_DB (-1) /* when a lock is looked up */
-/* A lock whose first key is in this database is on all keys. That key's name is the command that needs it.
- * Such a lock makes requests and moves wait, but single keys still expire and are evicted. */
-#define TXN_ALL_KEYS_DB INT32_MAX
 
 struct txn_key {
     int db;
     struct slice name;
 };
-
-static inline bool txn_keys_are_all(const struct txn_key *keys, size_t count) {
-    return count && keys[0].db == TXN_ALL_KEYS_DB;
-}
 
 enum txn_record_kind { TXN_LOCK, TXN_COMMIT, TXN_RECORD_KINDS };
 

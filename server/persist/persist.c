@@ -431,15 +431,6 @@ static bool on_flushed(void *owner, struct call *call) {
     return true;
 }
 
-uint64_t persist_emptying_snapshot(const struct persist *p) {
-    return p->emptied ? p->begun + 1 : 0;
-}
-
-bool persist_is_emptying(const struct persist *p, uint64_t snapshot) {
-    return snapshot &&
-           ((p->emptied && p->wanted != PERSIST_NOTHING) || (p->snapshot && p->begun <= snapshot));
-}
-
 /* --- save points --- */
 
 static void tick(void *self, struct loop *loop) {

@@ -186,10 +186,6 @@ void persist_load_step(struct persist *p);
 void persist_save_soon(struct persist *p);
 /* The same, unless a snapshot with a higher number than `begun` is under way, or one has just failed. */
 void persist_save_after(struct persist *p, uint64_t begun);
-/* Just after a FLUSHALL whose reply does not wait by itself: the number of the snapshot that will empty the
- * file, or 0 if none will. Then whether that is still to come. */
-uint64_t persist_emptying_snapshot(const struct persist *p);
-bool persist_is_emptying(const struct persist *p, uint64_t snapshot);
 /* A snapshot or a base of the append-only file begins, so a start will replay no earlier write. */
 void save_points_forget_writes(struct persist *p);
 /* A sync has replaced all data. `saves`: no append-only file stores it, so save points have to. */

@@ -19,6 +19,7 @@ class Allowed(enum.Flag):
     PIPELINE = enum.auto()
     SPLIT = enum.auto()
     ALL_KEYS = enum.auto()
+    MOVE = enum.auto()
     TIMING = enum.auto()
     ABANDONED = enum.auto()
     INVALIDATION = enum.auto()

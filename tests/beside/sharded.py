@@ -15,6 +15,7 @@ from .model import SPECS, WITHOUT_DATA, Command, keys_of
 # As in "The order of a pipeline" of docs/guides/proxy.md. The work `messages` checks PUBLISH.
 SIGNALS = {b"EXEC": "transaction", b"EVAL": "script", b"RPUSH": "push", b"LMOVE": "push", b"DEL": "deletion"}
 TRIMS = {b"PEXPIRE", b"LTRIM"}
+FLUSHES_IN_A_MOVE = 2
 
 
 def keys_in(request: Request) -> frozenset[bytes]:
@@ -44,7 +45,6 @@ def is_judged(request: Request) -> bool:
 
 
 def is_split(request: Request, allowed: Allowed) -> bool:
-    """A flush is atomic, but judged key by key, because it would connect all keys."""
     name = name_of(request)
     return name == b"FLUSHDB" or (Allowed.SPLIT in allowed and name in (b"MGET", b"DEL") and len(request.commands[0]) > 2)
 
@@ -57,7 +57,8 @@ def atomic_parts(request: Request, history: list[Request], all_keys: frozenset[b
     if is_split(request, allowed):
         if name == b"MGET":
             return singles(((b"GET", key), value) for key, value in zip(words, request.replies[0]))
-        return singles(((b"DEL", key), UNKNOWN) for key in words or sorted(all_keys))
+        keys = words or sorted(all_keys) * (FLUSHES_IN_A_MOVE if Allowed.MOVE in allowed else 1)
+        return singles(((b"DEL", key), UNKNOWN) for key in keys)
     if name == b"KEYS":  # it must be right about each key that is not being written
         listed = set(request.replies[0])
         resting = (all_keys | listed).difference(*(written_keys(other, all_keys) for other in concurrent(request, history)))

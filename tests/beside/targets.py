@@ -217,7 +217,7 @@ def strict_machines(sandbox: Sandbox, _program: str, options: Sequence[str]) -> 
     children, deployment = start_machines(sandbox, shards=3, proxy_options=dict(map(str.split, STRICT_OPTIONS)))
     deployment[0].ctl("colocate", "off")
     target = Deployed(children, deployment.up, options)
-    target.allowed = allowed_with(*STRICT_OPTIONS)
+    target.allowed = allowed_with(*STRICT_OPTIONS, "torc-ctl colocate off")
     return target
 
 

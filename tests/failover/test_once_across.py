@@ -297,7 +297,6 @@ def test_a_write_to_several_shards(sandbox, words, reply, check, found, has_run)
     client.run("MSET", *(word for key in range(20) for word in (key, "value")))
     primary.run("CONFIG", "SET", "save", "3600 1")  # FLUSHALL then waits for its snapshot
     if has_run:
-        deployment.primary("b").run("ACL", "SETUSER", "default", "-multi")  # a flush or swap then goes shard by shard too
         hold(primary)
         dirty = primary.info("persistence")["rdb_changes_since_last_save"]
         client.send(*words)

@@ -1,13 +1,17 @@
-"""Transactions and scripts, large values, and scans."""
+"""Transactions and scripts, large values, scans and flushes."""
 import time
 
 import pytest
 from known.problem import expect, expect_at_most, problem
 from known.setups import MB, ONE, TWO, reply, send, start
 from lib import wait_until
+from lib.late_moves import BANDWIDTH, add_ballast
+from lib.moves import sentinels_paused, start_move, wait_for_copy, wait_for_move
+from lib.proxy_clients import SLOTS
 from lib.repair import wait_until_caught_up
 from lib.resp import read_or_error, replies
-from lib.transactions import multi, send_multi
+from lib.scaling import start_cluster
+from lib.transactions import key_on, multi, send_multi
 from memory import test_long_replies as long_replies
 from memory import test_savings as savings
 from proxy.test_signals import stalled
@@ -186,3 +190,19 @@ def test_a_scan_is_complete_after_a_pin(sandbox):
     unfinished = list(pages(0, set()))[:-1]
     deployment.order("pin", "app:*")
     expect_at_most(max(len(keys - list(pages(*state))[-1][1]) for state in unfinished), 0, "missed keys")
+
+
+@problem("If the pause of a slot move outlasts")
+def test_a_flush_that_times_out_runs_on_all_shards_or_on_none(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two", "three"), sentinels=1)
+    source, target, bystander = map(deployment.primary, ("one", "two", "three"))
+    client = deployment.proxy.connect()
+    client.run("CONFIG", "SET", "request-timeout", 1000)
+    client.run("SET", key_on(deployment, "three"), 1)
+    add_ballast(deployment)
+    start_move(deployment, "two", SLOTS, BANDWIDTH)
+    wait_for_copy(target)
+    with sentinels_paused(deployment):
+        wait_for_move(source, phase="frozen")
+        assert "did not reply" in replies(client, [("FLUSHALL",)])[0]
+        expect([server.info("keyspace") != {} for server in (source, bystander)], right=[True, True], known=[True, False])

@@ -57,7 +57,7 @@ def test_the_flush_of_a_client_that_closes_at_once_runs(shards):
     target.run("CONFIG", "RESETSTAT")
     with deployment.primary("one").paused():
         c.send("FLUSHALL")
-        wait_until(lambda: target.info("cluster")["transaction_batches"], "the proxy has sent the flush")
+        wait_until(lambda: "cmdstat_flushall" in target.info("commandstats"), "the proxy has sent the flush")
         c.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         c.file.close()
         c.socket.close()  # with a reset
@@ -66,17 +66,17 @@ def test_the_flush_of_a_client_that_closes_at_once_runs(shards):
     mend()
 
 
-def test_a_flush_that_the_target_refuses_runs_nowhere(shards):
+def test_a_flush_that_the_target_refuses_spares_later_writes(shards):
     deployment = shards()
     mend, client, target = stall_move(deployment), deployment.proxy.client(), deployment.primary("two")
     target.run("CONFIG", "SET", "stop-writes-on-bgsave-error", "yes")
     wait_until(lambda: not succeeds(target.run, "PING"), "the target refuses writes")
-    with pytest.raises(ReplyError, match="^MISCONF"):
+    with pytest.raises(ReplyError, match="MISCONF.*1 of 2 parts were done"):
         deployment.proxy.connect().run("FLUSHALL")
     client.set("{b}later", 1)
     mend()
     wait_for_plan(deployment)
-    assert client.exists(*OLD, "{b}later") == len(OLD) + 1
+    assert deployment.primary("one").client().keys() == [b"{b}later"]
 
 
 @pytest.mark.parametrize("outlasts", [False, True])
@@ -89,7 +89,6 @@ def test_a_flush_in_a_long_pause_waits_only_until_its_timeout(shards, outlasts):
     keys = {slot_of(key) % SIDES: key for key in map(str, range(50000)) if slot_of(key) < 256}
     readers = {key: deployment.proxy.connect() for key in keys.values()}
     add_ballast(deployment)
-    client.mset(OLD)
     start_move(deployment, "two", SLOTS, BANDWIDTH)
     wait_for_copy(target)
     with sentinels_paused(deployment):
@@ -99,12 +98,12 @@ def test_a_flush_in_a_long_pause_waits_only_until_its_timeout(shards, outlasts):
             reader.send("GET", key)
         wait_until_blocked(source, SIDES)
         c.send("FLUSHALL")
-        wait_until_blocked(target, 1)
+        wait_until_blocked(source, SIDES + 1)
         if outlasts:
             with pytest.raises(ReplyError, match="did not reply"):
                 c.read()
+            wait_until_blocked(source, SIDES)
             wait_until_blocked(target, 0)
-            assert client.exists(*("{%s}old" % tag for tag in OTHER_TAGS)) == len(OTHER_TAGS)
             client.mset({"{a}later": 1, "{b}later": 1})
     wait_for_plan(deployment)
     assert client.exists("{a}later", "{b}later") == 2 if outlasts else (c.read(), client.dbsize()) == (b"OK", 0)
@@ -133,7 +132,7 @@ def test_a_refusal_does_not_hide_a_part_that_may_still_run(shards, refusing, sil
     deployment.primary(refusing).run("CONFIG", "SET", "min-replicas-to-write", 1)
     deployment.primary(silent).run("CLIENT", "PAUSE", 60000, "WRITE")
     deployment.proxy.connect().run("CONFIG", "SET", "request-timeout", 1000)
-    for command in ("FUNCTION", "FLUSH"), ("DEL", *OLD):
+    for command in ("FLUSHALL",), ("DEL", *OLD):
         with pytest.raises(ReplyError, match="did not reply"):
             deployment.proxy.connect().run(*command)
     deployment.primary(silent).run("CLIENT", "UNPAUSE")

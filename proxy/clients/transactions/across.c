@@ -177,22 +177,12 @@ static void prefer_home(struct across *a) {
     a->coordinator = map->owner[a->home_slot];
 }
 
-static void add_all_shards(struct across *a) {
-    struct servers *s = a->clients->servers;
-    TOPOLOGY_FOR(shard, s->map) {
-        if (!servers_has_slots(s, shard)) continue;
-        add_shard(a, shard);
-        a->written |= servers_upstream(s, shard)->bit;
-    }
-}
-
 /* If no key has an owner, any server can say so. NULL: there is no shard. */
 static struct upstream *choose_coordinator(struct across *a) {
     struct servers *s = a->clients->servers;
     const struct watches *w = a->request.watches;
     a->coordinator = TOPOLOGY_NONE;
     each_key(a, add_key);
-    if (a->request.is_for_all_keys) add_all_shards(a);
     a->is_apart = colocation_owner(&a->slots, s->map->owner) == SLOT_MAP_NONE;
     for (unsigned i = 0; w && i < watches_count(w); i++)
         add_shard(a, watches_shard(w, i, s->map));
@@ -237,19 +227,10 @@ static void check_shard(void *across, const struct command_spec *spec, struct sl
     if (outage_affects(u)) a->down = u;
 }
 
-static void check_all_shards(struct across *a) {
-    struct servers *s = a->clients->servers;
-    TOPOLOGY_FOR(shard, s->map) {
-        const struct upstream *u = servers_upstream(s, shard);
-        if (servers_has_slots(s, shard) && outage_affects(u)) a->down = u;
-    }
-}
-
 /* A primary of its keys that is down, or NULL. */
 static const struct upstream *down_shard(struct across *a) {
     a->down = NULL;
     if (client_of(a)) each_key(a, check_shard);
-    if (a->request.is_for_all_keys) check_all_shards(a);
     return a->down;
 }
 
@@ -321,16 +302,14 @@ static void await_colocation(struct thread *t, struct retry *retry) {
 
 /* --- the coordinator's reply --- */
 
-static void on_first_multi(struct request *r);
-
 /* Nothing has changed, and the cause should pass soon: a failover, or a new record that not all servers have.
  */
 static bool is_passing_error(const struct across *a, const struct request *r) {
     if (r->flags & REQUEST_FAILED && request_has_error(r, ERROR_MAY_HAVE_RUN))
-        return r->done == on_first_multi || (!a->may_write && a->tries == 0);
+        return !a->may_write && a->tries == 0;
     if (exec_errors_has(&r->reply, ERROR_TRYAGAIN))
         return outage_may_hold_locks(a->clients->servers) || client_of(a)->waiter ||
-               a->request.is_for_all_keys || io_now_us(a->clients->thread->io) - a->begun_us < TRYAGAIN_US;
+               io_now_us(a->clients->thread->io) - a->begun_us < TRYAGAIN_US;
     return exec_errors_has(&r->reply, ERROR_READONLY) || (exec_errors_has(&r->reply, ERROR_CLUSTERDOWN) &&
                                                           !exec_errors_has(&r->reply, ERROR_SLOT_UNSERVED));
 }
@@ -460,12 +439,11 @@ static void send_part(struct across *a, struct request *r, struct slice text) {
     backend_send(a->backend, r, text.ptr, text.len);
 }
 
-/* Joined requests, scripts and flushes get no name of release 0.5.0. */
+/* Joined requests and scripts get no name of release 0.5.0. */
 static struct request *send_first(struct across *a, struct slice text, void (*done)(struct request *r)) {
     struct request *r = part_new(a, done);
     const struct request *whole = a->request.whole;
-    r->begins_whole = a->request.may_have_run == NULL && !a->request.is_for_all_keys &&
-                      !(whole->flags & REQUEST_RUNS_SCRIPT) &&
+    r->begins_whole = a->request.may_have_run == NULL && !(whole->flags & REQUEST_RUNS_SCRIPT) &&
                       (a->request.is_multi || whole->spec->flags & COMMAND_WRITE);
     send_part(a, r, text);
     return r;
@@ -497,11 +475,10 @@ static void demand_coordination(struct across *a) {
     backend_name_watches(a->backend, SLICE(" "));
 }
 
-/* Joined requests and flushes are no transactions to their client, so the server-user may lack the right to
- * MULTI. */
+/* Joined requests need not be transactions, so the server-user may lack the right to MULTI. */
 static void send_multi(struct across *a) {
-    bool asks_first = (a->request.may_have_run || a->request.is_for_all_keys) && !a->backend->allows_multi;
-    if (a->searches_keys || a->request.is_for_all_keys) demand_coordination(a);
+    bool asks_first = a->request.may_have_run && !a->backend->allows_multi;
+    if (a->searches_keys) demand_coordination(a);
     if (a->request.watches) watches_announce(a->request.watches, a->backend);
     struct request *multi =
         send_first(a, SLICE("*1\r\n$5\r\nMULTI\r\n"), asks_first ? on_first_multi : request_ignore);

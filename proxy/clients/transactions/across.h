@@ -25,7 +25,6 @@ struct across_request {
     struct slice exec;             /* borrowed until `done`; that EXEC, if it has conditions */
     bool is_repeat;                /* it has been counted (tally.h), or is not to be */
     const struct watches *watches; /* borrowed until `done`; NULL: none */
-    bool is_for_all_keys;          /* it needs every shard that has slots */
     bool is_of_batch;              /* it runs as `as`, since its client has gone on to other commands */
     struct credentials *as;        /* borrowed until `done` */
     /* Not NULL: `text` is several requests (batch.h), and gets one attempt unless a reply was lost. This is

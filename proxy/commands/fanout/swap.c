@@ -68,17 +68,13 @@ static void ask(struct thread *t, struct retry *retry) {
     destroy(s);
 }
 
-void swap_run(struct request *whole, const struct slice *argv) {
-    const struct slice question[QUESTION_WORDS] = {SLICE("_FT.PARTIAL"), argv[0], argv[1], argv[2]};
-    struct swap *s = mem_alloc(sizeof(*s));
-    *s = (struct swap){.whole = whole,
-                       .question = slices_copy(question, QUESTION_WORDS),
-                       .began_us = io_now_us(whole->client->thread->io)};
-    ask_all(s->whole, question, QUESTION_WORDS, on_checked, s);
-}
-
 bool swap_take(struct client *c, const struct command_spec *spec, const struct slice *argv) {
     if (spec->id != CMD_SWAPDB || topology_shards(c->servers->map) == 1) return false;
-    swap_run(deferred_create(c, spec), argv);
+    const struct slice question[QUESTION_WORDS] = {SLICE("_FT.PARTIAL"), argv[0], argv[1], argv[2]};
+    struct swap *s = mem_alloc(sizeof(*s));
+    *s = (struct swap){.whole = deferred_create(c, spec),
+                       .question = slices_copy(question, QUESTION_WORDS),
+                       .began_us = io_now_us(c->thread->io)};
+    ask_all(s->whole, question, QUESTION_WORDS, on_checked, s);
     return true;
 }

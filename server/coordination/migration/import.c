@@ -3,7 +3,6 @@
 #include "common/base/panic.h"
 #include "common/moves/move_rules.h"
 #include "server/coordination/migration/delays.h"
-#include "server/keyspace/state/txn_records.h"
 #include "server/memory/budget/budget.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -224,11 +223,6 @@ static void clear(struct import *im) {
     im->began_us = io_now_us(im->parts->io);
 }
 
-/* The source may have applied a flush or swap before the copy began, which this shard has yet to apply. */
-static bool may_end(const struct import *im) {
-    return im->puller.has_end && txn_lock_of_all_keys(im->parts->keyspace) == NULL;
-}
-
 static void check_end(struct import *im) {
     must(im->state == IMPORT_FETCHING && im->puller.has_end && !im->puller.decoder.error[0]);
     bool same_digest =
@@ -260,7 +254,7 @@ static void fetch(struct import *im) {
     }
     if (im->puller.decoder.error[0]) end_as(im, IMPORT_REFUSED, "%s", im->puller.decoder.error);
     check_memory(im);
-    if (im->state == IMPORT_FETCHING && may_end(im) && im->puller.decoder.starved) check_end(im);
+    if (im->state == IMPORT_FETCHING && im->puller.has_end && im->puller.decoder.starved) check_end(im);
     while (wants_request(im))
         request(im);
 }
@@ -285,7 +279,8 @@ void import_work(struct import *im) {
 }
 
 bool import_has_work(const struct import *im) {
-    bool applies = im->state == IMPORT_FETCHING && (im->puller.decoder.starved ? may_end(im) : may_apply(im));
+    bool applies =
+        im->state == IMPORT_FETCHING && (im->puller.decoder.starved ? im->puller.has_end : may_apply(im));
     return may_clear(im) || applies || wants_request(im);
 }
 

@@ -113,13 +113,10 @@ static bool holds_command(void *owner, const struct database *db, const struct c
     return !m->parts.keyspace->follows || cluster_slot_of(db, spec, argv, argc) != CLUSTER_ALL_SLOTS;
 }
 
-/* The EXEC of a transaction across shards asks again for its command, without a connection. */
 static bool is_flush_of_proxy(const struct call *call) {
     const struct session *s = call->session;
-    if (call->spec->id == CMD_EXEC) return s->flags & SESSION_COORDINATES;
     return (call->spec->id == CMD_FLUSHALL || call->spec->id == CMD_FLUSHDB) &&
-           (s->flags & SESSION_PROXY || s->key_share != KEY_SHARE_UNKNOWN ||
-            (call->flags & CALL_PROBE && s->ops == NULL));
+           (s->flags & SESSION_PROXY || s->key_share != KEY_SHARE_UNKNOWN);
 }
 
 /* A proxy's flush is meant for the kept keys too, so it need not wait for the target's snapshot. */

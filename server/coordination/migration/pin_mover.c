@@ -47,7 +47,6 @@ static void follow_change(struct pin_mover *m) {
 /* The oldest lock on a key of the pin, or NULL. */
 static const struct txn_record *lock_in_the_way(const struct pin_mover *m) {
     TXN_RECORDS_FOR(lock, m->parts->keyspace, TXN_LOCK) {
-        if (txn_keys_are_all(lock->keys, lock->key_count)) return lock;
         for (const struct txn_key *key = lock->keys; key < lock->keys + lock->key_count; key++)
             if (pin_covers(&m->change.pin, key->db, key->name)) return lock;
     }

@@ -173,7 +173,6 @@ void pinning_work(struct pinning *p) {
 static const struct txn_record *lock_in_the_way(const struct pinning *p) {
     const struct keyspace *ks = p->parts->keyspace;
     TXN_RECORDS_FOR(lock, ks, TXN_LOCK) {
-        if (txn_keys_are_all(lock->keys, lock->key_count)) return lock;
         for (const struct txn_key *key = lock->keys; key < lock->keys + lock->key_count; key++)
             if (pins_slot(&ks->pins, key->db, key->name) != pins_slot(&p->wanted, key->db, key->name))
                 return lock;

@@ -30,7 +30,7 @@ bool key_list_index(struct key_list *list, const struct keyspace *ks) {
     size_t capacity = 0;
     for (list->count = 0; r.rest.len; list->count++) {
         uint64_t db = fields_number(&r, UINT64_MAX);
-        if (db >= (uint64_t)ks->conf.databases && (db != TXN_ALL_KEYS_DB || list->count)) return false;
+        if (db >= (uint64_t)ks->conf.databases) return false;
         if (list->count == capacity) {
             capacity = capacity ? 4 * capacity : 4;
             list->keys = mem_realloc(list->keys, capacity * sizeof(*list->keys));
@@ -50,12 +50,7 @@ void key_list_deinit(struct key_list *list) {
     *list = (struct key_list){0};
 }
 
-bool key_list_is_all(const struct key_list *list) {
-    return txn_keys_are_all(list->keys, list->count);
-}
-
 bool key_list_has_lock(const struct key_list *list, const struct keyspace *ks) {
-    if (txn_lock_of_all_keys(ks)) return true;
     for (size_t i = 0; i < list->count; i++)
         if (txn_lock_of(ks, list->keys[i].db, list->keys[i].name)) return true;
     return false;
@@ -63,7 +58,7 @@ bool key_list_has_lock(const struct key_list *list, const struct keyspace *ks) {
 
 enum link_span key_list_link_span(const struct key_list *list, struct keyspace *ks) {
     enum link_span widest = LINKS_NONE;
-    for (size_t i = key_list_is_all(list); i < list->count; i++) {
+    for (size_t i = 0; i < list->count; i++) {
         enum link_span span = linked_keys_span(ks, list->keys[i].db, list->keys[i].name);
         if (span > widest) widest = span;
     }
@@ -71,7 +66,7 @@ enum link_span key_list_link_span(const struct key_list *list, struct keyspace *
 }
 
 bool admission_owns_keys(struct keyspace *ks, const struct key_list *list) {
-    for (size_t i = key_list_is_all(list); i < list->count; i++) {
+    for (size_t i = 0; i < list->count; i++) {
         const struct txn_key *key = &list->keys[i];
         if (!keyspace_serves_slot(ks, database_slot(keyspace_database(ks, key->db), key->name))) return false;
     }
@@ -90,7 +85,7 @@ bool admission_may_search(const struct transaction_parts *parts, uint64_t map_ep
 bool admission_may_coordinate(const struct transaction_parts *parts, const struct record_group *group,
                               const struct txn_key *keys, size_t count, struct buf *error) {
     const struct confinement *c = &cluster_homes(parts->cluster)->confinement;
-    for (size_t i = txn_keys_are_all(keys, count); i < count; i++) {
+    for (size_t i = 0; i < count; i++) {
         const struct pin *pin =
             confinement_excluding(c, confinement_site_of_group(group), keys[i].db, keys[i].name);
         if (pin == NULL) continue;

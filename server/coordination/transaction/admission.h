@@ -24,8 +24,7 @@ bool key_list_index(struct key_list *list, const struct keyspace *ks);
 size_t key_list_memory(const struct key_list *list);
 void key_list_deinit(struct key_list *list);
 enum link_span key_list_link_span(const struct key_list *list, struct keyspace *ks);
-bool key_list_is_all(const struct key_list *list); /* see TXN_ALL_KEYS_DB */
-/* Whether any of the keys is locked, or all keys are. */
+/* Whether any of the keys is locked. */
 bool key_list_has_lock(const struct key_list *list, const struct keyspace *ks);
 
 #define ADMISSION_MOVING_ERROR "TRYAGAIN Slots of the transaction are being moved. Nothing was executed"

@@ -73,11 +73,7 @@ bool batch_suits(const struct batch *b, const struct txn_request *r) {
 }
 
 void batch_seal(struct batch *b) {
-    struct txn_request *r = batch_request_after(b, NULL);
-    const struct command_words *command = work_command_for_all_keys(r->work);
-    if (b->pops) work_repeat(r->work, b->request_count);
-    if (command) b->all_keys = (struct all_keys_terms){*command, r->map_epoch, !r->has_probed};
-    r->has_probed = false;
+    if (b->pops) work_repeat(batch_request_after(b, NULL)->work, b->request_count);
 }
 
 /* --- messages --- */
@@ -113,8 +109,6 @@ static enum lock_values needed_values(const struct batch *b) {
 
 static void put_keys(const struct work *w, size_t part, enum lock_values values, struct buf *fields) {
     const struct work_part *p = work_part(w, part);
-    const struct command_words *command = work_command_for_all_keys(w);
-    if (command) key_fields_put(fields, &(struct txn_key){TXN_ALL_KEYS_DB, slice_of(command->spec->name)}, 1);
     for (const struct txn_key *key = p->keys; key < p->keys + p->key_count; key++) {
         key_fields_put(fields, key, 1);
         if (values == LOCK_MARKED_VALUES && work_needs_value(w, *key)) key_fields_put(fields, key, 1);
@@ -154,7 +148,6 @@ void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body) {
     put_names_and_watchers(b, body);
     fields_put_bytes(body, buf_slice(&keys));
     buf_deinit(&keys);
-    if (b->all_keys.command.spec) all_keys_put_terms(body, &b->all_keys);
     FOR_WORKS(r, b) {
         const struct work_part *part = part_at(r, shard);
         if (part && part->request.len) {

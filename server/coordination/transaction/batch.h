@@ -4,7 +4,6 @@
 #define TORC_TRANSACTION_BATCH_H
 
 #include "server/coordination/transaction/admission.h"
-#include "server/coordination/transaction/all_keys.h"
 #include "server/coordination/transaction/lock_queue.h"
 #include "server/coordination/transaction/request.h"
 #include "server/coordination/transaction/safe.h"
@@ -65,8 +64,6 @@ struct batch {
     struct bundle bundle; /* its events and messages */
     int64_t
         relay_until_us; /* the replies wait so long at most for bundle_is_in_transit; 0: they do not wait */
-    struct all_keys_terms all_keys; /* no spec: it is another request; borrowed until the execution */
-    uint64_t emptying_snapshot;     /* the replies wait for it (persist_emptying_snapshot) */
     struct key_list own_keys;
     enum lock_values own_values;
     struct lock_request turn;

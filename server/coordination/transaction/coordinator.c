@@ -22,7 +22,6 @@
 #include "server/coordination/transaction/kept_replies.h"
 #include "server/coordination/transaction/reservation.h"
 #include "server/keyspace/request/unit.h"
-#include "server/persist/persist.h"
 
 #define BATCH_REQUESTS_MAX 128
 #define SEARCHED_MAX       256     /* of the latest batches, for one with the same participants */
@@ -198,13 +197,11 @@ static void on_forget_turn(struct lock_request *request, enum lock_outcome outco
     end(b);
 }
 
-/* Otherwise a client's next message could overtake that of its transaction, or a crash could bring flushed
- * keys back. */
+/* Otherwise a client's next message could overtake that of its transaction. */
 static bool waits_for_relay(struct batch *b) {
     int64_t until_us = b->relay_until_us ? b->relay_until_us : now_us(b->coordinator) + RELAY_US;
     bool waits = bundle_is_in_transit(b->parts->pubsub, &b->bundle) && now_us(b->coordinator) < until_us;
     waits |= bundle_awaits_relay(b->parts->pubsub, &b->bundle);
-    waits |= persist_is_emptying(b->parts->guard->parts.persist, b->emptying_snapshot);
     set_relay_wait(b, waits ? until_us : 0);
     return waits;
 }
@@ -337,16 +334,13 @@ static bool ask(struct batch *b) {
 }
 
 static void execute(void *batch) {
-    struct batch *b = batch;
-    const struct coordinator *c = b->coordinator;
+    const struct coordinator *c = ((struct batch *)batch)->coordinator;
     int64_t began_us = elapsed_us(c);
     batch_receipts_refuse_fenced(batch);
     if (!batch_execute(batch)) {
         if (!ask(batch)) retry_undone(batch, elapsed_us(c) - began_us);
         return;
     }
-    if (b->all_keys.command.spec)
-        b->emptying_snapshot = persist_emptying_snapshot(c->parts->guard->parts.persist);
     discovery_note_executed(first_request(batch));
     return_budget(batch);
     commit_when_safe(batch);
@@ -381,7 +375,7 @@ static bool admit(struct batch *b) {
     else if (!b->read_only && !b->loaded && needs_reserved_key(b))
         abort_for_reserved_key(b);
     else if (parts->guard->group->slots == 0 || !admission_owns_keys(parts->keyspace, &b->own_keys) ||
-             (request_needs_all_shards(first_request(b)) &&
+             (work_searches(first_request(b)->work) &&
               !admission_may_search(parts, first_request(b)->map_epoch)))
         abort_and_retry(b, SLICE(ADMISSION_MOVING_ERROR));
     else
@@ -412,33 +406,6 @@ static bool admit_links(struct batch *b) {
     }
     if (!fits) abort_and_retry(b, SLICE(TIMEOUT_ERROR));
     return fits;
-}
-
-static void allow_for_work(struct batch *b);
-
-static void on_probe_safe(struct safe_wait *wait, bool safe) {
-    struct batch *b = LIST_OWNER(wait, struct batch, safe);
-    struct coordinator *c = b->coordinator;
-    struct txn_request *r = first_request(b);
-    if (!safe) return;
-    allow_for_work(b);
-    r->has_probed = true;
-    list_remove(&r->link);
-    end(b); /* no participant has kept its lock */
-    coordinator_add(c, r);
-}
-
-/* Returns false if the batch has ended, or is a probe. */
-static bool admit_all_keys(struct batch *b) {
-    struct keyspace *ks = b->parts->keyspace;
-    const char *error = all_keys_refusal(b->parts, &b->all_keys.command);
-    if (error) abort_and_fail(b, slice_of(error));
-    if (error || !b->all_keys.is_probe) return error == NULL;
-    txn_record_drop(ks, txn_lock(ks, buf_slice(&b->id), SLICE(""), NULL, 0, true));
-    unit_end(ks, NULL);
-    b->safe.done = on_probe_safe;
-    safe_wait_begin(b->parts->safe_waits, &b->safe, b->own_keys.keys, b->own_keys.count);
-    return false;
 }
 
 static enum work_progress load(struct batch *b, struct budget *budget) {
@@ -483,7 +450,6 @@ static void on_execute_turn(struct lock_request *request, enum lock_outcome outc
     must(b->stage == (b->loaded ? BATCH_LOADING : BATCH_QUEUED));
     if (outcome == LOCK_REFUSED) abort_and_fail(b, slice_of(request->error));
     if (outcome != LOCK_GRANTED || !admit(b) || (!b->loaded && !admit_links(b))) return;
-    if (b->all_keys.command.spec && !admit_all_keys(b)) return;
     if (b->read_only && !b->loaded) b->locked_us = elapsed_us(b->coordinator);
     if (!b->loaded && !batch_fix_time(b)) {
         abort_because_watch_failed(b);
@@ -505,7 +471,6 @@ static void await_execution(struct batch *b, size_t key_count) {
                                     .keys = b->own_keys.keys,
                                     .key_count = key_count,
                                     .values = b->own_values,
-                                    .is_impatient = b->all_keys.command.spec && !b->all_keys.is_probe,
                                     .turn = on_execute_turn};
     lock_queue_enter(b->parts->lock_queue, &b->turn);
 }

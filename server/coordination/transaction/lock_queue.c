@@ -23,8 +23,6 @@
 #include "server/value/in_use.h"
 #include <inttypes.h>
 
-#define HELD_ERROR "TRYAGAIN A shard makes writes wait, for example while keys move. Nothing was executed"
-
 #define EARMARK_BITS     16384
 #define LOCKED_KEY_BYTES 224   /* in its lock and the index, besides its name */
 #define RECHECK_US       50000 /* locks grow old without an event */
@@ -110,10 +108,7 @@ void lock_queue_enter(struct lock_queue *q, struct lock_request *request) {
     struct lock_waiter *w = request->waiter = add_waiter(q);
     w->request = request;
     w->epoch = primary_epoch(q);
-    w->needs = (struct lock_needs){.keys = (struct txn_key *)request->keys,
-                                   .key_count = request->key_count,
-                                   .all = txn_keys_are_all(request->keys, request->key_count),
-                                   .uses_data = request->purpose != LOCK_TO_FINISH};
+    w->needs = (struct lock_needs){.keys = (struct txn_key *)request->keys, .key_count = request->key_count};
     q->scan_wanted = true;
 }
 
@@ -198,10 +193,9 @@ static unsigned slot_of(const struct lock_queue *q, const struct txn_key *key) {
 
 static bool is_earmarked(const struct lock_queue *q, const struct lock_request *r) {
     const struct earmarks *c = &q->earmarks;
-    if (c->all || (c->any && txn_keys_are_all(r->keys, r->key_count))) return true;
     for (size_t i = 0; c->any && i < r->key_count; i++) {
         unsigned bit = earmark_bit(q, r->keys[i].name);
-        if (c->keys[bit / 64] >> bit % 64 & 1) return true;
+        if (c->all || (c->keys[bit / 64] >> bit % 64 & 1)) return true;
         if (c->has_slots && slot_set_has(&c->slots, slot_of(q, &r->keys[i]))) return true;
     }
     return false;
@@ -233,15 +227,8 @@ static bool commits_are_held(const struct lock_queue *q) {
     return q->keyspace->txn.commits_closed || (q->holds_commits && q->holds_commits(q->commits_owner));
 }
 
-static bool all_keys_are_held(const struct lock_queue *q, const struct lock_request *r) {
-    struct slice command = r->keys[0].name;
-    return (r->purpose == LOCK_TO_PREPARE && q->keyspace->txn.closed_slots) ||
-           exec_holds_flush(q->parts.exec, command_lookup(command.ptr, command.len));
-}
-
 static bool is_held(const struct lock_queue *q, const struct lock_request *r) {
     if (data_stands_still(q) || (r->purpose == LOCK_TO_EXECUTE && commits_are_held(q))) return true;
-    if (txn_keys_are_all(r->keys, r->key_count)) return all_keys_are_held(q, r);
     /* A participant does not know yet how much it will write. */
     if (r->purpose == LOCK_TO_PREPARE &&
         (evict_loses_ground(q->keyspace) || budget_delays(q->keyspace->budget, GROWTH_WRITE)))
@@ -352,10 +339,6 @@ static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
     } else if (lock && txn_lock_is_idle(q->keyspace, lock)) {
         q->stats.stuck++;
         r->error = LOCK_STUCK_ERROR;
-        give_turn(q, w, LOCK_REFUSED);
-    } else if (r->is_impatient &&
-               (lock ? q->keyspace->now_ms - lock->since_ms >= HALT_AFTER_MS : is_held(q, r))) {
-        r->error = HELD_ERROR;
         give_turn(q, w, LOCK_REFUSED);
     } else if (lock || (r->purpose == LOCK_TO_PREPARE && is_earmarked(q, r))) {
         q->stats.request_waits += !w->counted;

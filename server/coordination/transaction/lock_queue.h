@@ -52,7 +52,6 @@ struct lock_request {
     const struct txn_key *keys; /* borrowed until the turn; a key may be named twice */
     size_t key_count;
     enum lock_values values; /* of those keys */
-    bool is_impatient;       /* it waits only for young locks, and is refused otherwise */
     /* Optional, for LOCK_TO_FINISH: names the values that it needs. */
     void (*name_values)(struct lock_request *request, struct fetch_pass *pass);
     /* Called once, between two commands and outside any unit. It may free the request. */

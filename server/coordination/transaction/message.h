@@ -15,8 +15,7 @@
 
 enum message_type {
     /* Body: the flags, the names (kept_replies.h) and the watchers' tokens, the keys; then for each request
-     * of the batch that borrows, its number and what it asks for. For all keys, their terms (all_keys.h)
-     * follow instead. Older servers refuse that key. */
+     * of the batch that borrows, its number and what it asks for. */
     MESSAGE_PREPARE = 'P',
     /* Body: pairs of a request's number and a piece of the values for it. An empty one says that the
        participant waits for work that goes on, or still builds the values of a COMMIT. */

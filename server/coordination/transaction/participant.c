@@ -14,7 +14,6 @@
 #include "common/base/panic.h"
 #include "server/cluster/homes.h"
 #include "server/coordination/transaction/admission.h"
-#include "server/coordination/transaction/all_keys.h"
 #include "server/coordination/transaction/discovery.h"
 #include "server/coordination/transaction/lock_queue.h"
 #include "server/coordination/transaction/safe.h"
@@ -24,7 +23,6 @@
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/request/working.h"
 #include "server/memory/budget/budget.h"
-#include "server/persist/persist.h"
 #include "server/pubsub/bundle.h"
 
 #define INQUIRE_MS    100
@@ -76,9 +74,7 @@ struct job {
     struct slice names, watchers;
     int64_t watched_deadline_ms;
     struct work_supply *supply;
-    uint64_t borrower;              /* the request of the batch that `supply` is for */
-    struct all_keys_terms all_keys; /* no spec: the lock is on single keys */
-    struct buf all_keys_argv;
+    uint64_t borrower; /* the request of the batch that `supply` is for */
 
     /* COMMIT: one for each request of the batch that has been read so far; NULL: it has no writes here */
     struct work_writes **writes;
@@ -149,7 +145,6 @@ static void job_destroy(struct job *job) {
     mem_free(job->writes);
     key_list_deinit(&job->keys);
     buf_deinit(&job->message);
-    buf_deinit(&job->all_keys_argv);
     buf_deinit(&job->answer_body);
     buf_deinit(&job->bundle_message);
     bundle_deinit(p->parts->pubsub, &job->bundle);
@@ -219,7 +214,6 @@ static void await_turn(struct job *job, enum job_stage stage,
         job->turn.purpose = LOCK_TO_PREPARE;
         job->turn.keys = job->keys.keys;
         job->turn.key_count = job->keys.count;
-        job->turn.is_impatient = job->all_keys.command.spec && !job->all_keys.is_probe;
         job->turn.values = job->flags & PREPARE_NO_VALUES         ? LOCK_NO_VALUES
                            : job->flags & PREPARE_MARKED_VALUES   ? LOCK_MARKED_VALUES
                            : job->flags & PREPARE_VALUES_THAT_FIT ? LOCK_VALUES_THAT_FIT
@@ -340,7 +334,6 @@ static void lock_and_supply(struct job *job) {
     must(guard_is_primary(parts->guard) && parts->service == SERVICE_NORMAL);
     txn_lock(parts->keyspace, job->id, job->flags & PREPARE_KEEPS_LOCK ? SLICE(KEPT_LOCK) : job->names,
              job->keys.keys, job->keys.count, job->flags & PREPARE_WRITES);
-    if (job->all_keys.is_probe) txn_record_drop(parts->keyspace, lock_of(job->participant, job->id));
     unit_end(parts->keyspace, NULL);
     parts->stats->prepared++;
     if (job->flags & PREPARE_RESERVES)
@@ -367,8 +360,6 @@ static void on_prepare_turn(struct lock_request *request, enum lock_outcome outc
     if (outcome == LOCK_GRANTED && (job->flags & PREPARE_WRITES))
         error = admission_refuses_writes(parts, (job->flags & PREPARE_NEEDS_MEMORY) &&
                                                     memory_use_is_gated(parts->keyspace, use));
-    if (outcome == LOCK_GRANTED && job->all_keys.command.spec && error == NULL)
-        error = all_keys_refusal(parts, &job->all_keys.command);
     if (outcome == LOCK_NOT_PRIMARY)
         job_destroy(job);
     else if (kept_replies_have_applied(&job->participant->replies, job->id, job->names))
@@ -381,8 +372,7 @@ static void on_prepare_turn(struct lock_request *request, enum lock_outcome outc
         answer_now(job, MESSAGE_CHANGED, "");
     else if ((job->flags & PREPARE_WRITES) && needs_reserved_key(job))
         answer_reserved(job);
-    else if (!admission_owns_keys(parts->keyspace, &job->keys) ||
-             (job->all_keys.command.spec && !admission_may_search(parts, job->all_keys.map_epoch)))
+    else if (!admission_owns_keys(parts->keyspace, &job->keys))
         answer_now(job, MESSAGE_RETRY, ADMISSION_MOVING_ERROR);
     else
         lock_and_supply(job);
@@ -410,11 +400,6 @@ static bool check_homes(struct job *job) {
     return false;
 }
 
-static bool read_all_keys_terms(struct job *job) {
-    return all_keys_read_terms(job->participant->parts, &job->body, &job->all_keys_argv, &job->all_keys) &&
-           slice_is(job->keys.keys[0].name, job->all_keys.command.spec->name);
-}
-
 /* A lock is taken only while the record has its coordinator. If a later record lacks it, it has left. */
 void participant_prepare(struct participant *p, struct shard_peer *peer, const struct message *m) {
     if (map_get(&p->by_id, m->id) || lock_of(p, m->id)) return;
@@ -425,8 +410,7 @@ void participant_prepare(struct participant *p, struct shard_peer *peer, const s
     buf_append_slice(&job->keys.fields, fields_bytes(&job->body));
     if (!check_homes(job)) return;
     watchers_put_keys(p->parts, job->watchers, &job->keys.fields);
-    if (job->body.damaged || !key_list_index(&job->keys, p->parts->keyspace) ||
-        (key_list_is_all(&job->keys) && !read_all_keys_terms(job)))
+    if (job->body.damaged || !key_list_index(&job->keys, p->parts->keyspace))
         answer_now(job, MESSAGE_REFUSED, INVALID_ERROR);
     else if (coordinator_of(p, job->id) == NULL)
         answer_now(job, MESSAGE_RETRY, OUTDATED_ERROR);
@@ -535,9 +519,6 @@ static void on_apply_turn(struct lock_request *request, enum lock_outcome outcom
         return;
     }
     if (lock) apply(job, lock);
-    if (key_list_is_all(&job->keys))
-        job->safe.emptying_snapshot =
-            persist_emptying_snapshot(job->participant->parts->guard->parts.persist);
     answer_when_safe(job, lock ? MESSAGE_APPLIED : MESSAGE_UNKNOWN);
 }
 

@@ -160,14 +160,10 @@ static bool keys_belong_to(const struct txn_request *r, size_t part_index, const
     return true;
 }
 
-bool request_needs_all_shards(const struct txn_request *r) {
-    return work_searches(r->work) || work_command_for_all_keys(r->work);
-}
-
 bool request_plan_holds(const struct txn_request *r) {
     const struct record_group *own = r->parts->guard->group;
     uint16_t own_shard;
-    if (request_needs_all_shards(r) && cluster_map(r->parts->cluster, &own_shard)->epoch != r->map_epoch)
+    if (work_searches(r->work) && cluster_map(r->parts->cluster, &own_shard)->epoch != r->map_epoch)
         return false;
     for (size_t i = 0; i < r->shard_count; i++)
         if (r->shards[i].part && !keys_belong_to(r, r->shards[i].part, r->shards[i].link->group))
@@ -241,10 +237,9 @@ static const char *plan(struct txn_request *r, struct links *links, const struct
     r->is_pop = work_is_pop(r->work);
     r->user = call->session->user;
     r->alone = r->watchers.len || (work_borrows(r->work) && !r->is_pop) || work_runs_scripts(r->work);
-    r->alone |= work_script_group(r->work) != 0 || work_command_for_all_keys(r->work);
+    r->alone |= work_script_group(r->work) != 0;
     r->alone |= session_multi_count(call->session) > SHARING_COMMANDS_MAX;
     r->is_out_of_order = !comes_last(r, g->group->name);
-    if (r->is_out_of_order && work_command_for_all_keys(r->work)) return CLUSTER_PARTED_ERROR;
     if (r->is_out_of_order && cluster_homes(r->parts->cluster)->site[0] == '\0') {
         if (r->is_exec || !work_runs_scripts(r->work)) return CLUSTER_PARTED_ERROR;
         r->conflicts_left = CONFLICTS_MAX;

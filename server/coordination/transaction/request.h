@@ -22,7 +22,6 @@ struct txn_request {
     bool is_exec, is_pop;
     bool alone;          /* it may not share a batch */
     bool keeps_locks;    /* it only reads, and an attempt has outlasted its locks */
-    bool has_probed;     /* its next batch may lock all keys (all_keys.h) */
     bool skipped;        /* its batch was executed without it */
     struct buf watchers; /* tokens (admission.h) */
     int64_t begun_us;
@@ -46,8 +45,6 @@ struct txn_request *request_create(const struct transaction_parts *parts, struct
 /* It must have been answered, or its session must be gone. */
 void request_destroy(struct txn_request *r);
 
-/* Whether all shards take part, and must have the map of its plan. */
-bool request_needs_all_shards(const struct txn_request *r);
 /* See work_add_missed_keys. */
 const char *request_add_missed_keys(struct txn_request *r, struct links *links);
 

@@ -2,7 +2,6 @@
 #include "server/coordination/transaction/safe.h"
 #include "common/base/panic.h"
 #include "server/coordination/guard/safety.h"
-#include "server/persist/persist.h"
 
 #define RECHECK_US 50000 /* the silence of replicas is no event */
 
@@ -24,7 +23,7 @@ void safe_wait_begin(struct safe_waits *waits, struct safe_wait *wait, const str
     wait->epoch = guard_is_primary(g) ? g->epoch : UINT64_MAX;
     wait->stream_offset = point.stream_offset;
     wait->journal_position = point.journal_position;
-    wait->promised = txn_keys_are_all(keys, key_count) ? exec_durability(g->parts.exec)->active : 0;
+    wait->promised = 0;
     for (size_t i = 0; promises->lines && i < key_count; i++)
         wait->promised |= promises_of(promises, keys[i].name);
     list_append(&waits->all, &wait->link);
@@ -47,7 +46,6 @@ static bool is_in_epoch(const struct safe_waits *waits, const struct safe_wait *
 
 static bool is_over(const struct safe_waits *waits, const struct safe_wait *wait) {
     if (!is_in_epoch(waits, wait)) return true;
-    if (persist_is_emptying(waits->guard->parts.persist, wait->emptying_snapshot)) return false;
     return safety_is_reached(waits->guard, point_of(wait), SAFE_AS_PROMISED) &&
            durability_reached(exec_durability(waits->guard->parts.exec), wait->messages);
 }

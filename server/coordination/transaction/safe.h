@@ -14,7 +14,6 @@ struct safe_wait {
      * server is no longer the primary of the epoch in which the wait began: then nothing may be sent. */
     void (*done)(struct safe_wait *wait, bool safe);
     const struct durability_wait *messages; /* borrowed; those that it also waits for, or NULL */
-    uint64_t emptying_snapshot;             /* of persist_emptying_snapshot, if it waits for that too; or 0 */
 
     /* safe.c's: */
     bool waiting;

@@ -100,9 +100,6 @@ const struct work_part *work_part(const struct work *w, size_t index);
 /* Sets the spec and the words of the request: its only command, or EXEC. */
 void work_name_call(const struct work *w, struct call *call);
 bool work_is_read_only(const struct work *w); /* it neither writes nor publishes */
-/* Whether it is a flush or SWAPDB. Alone in an EXEC, such a command runs on every shard (all_keys.h). */
-bool work_is_for_all_keys(const struct command_words *command);
-const struct command_words *work_command_for_all_keys(const struct work *w); /* NULL: it is another request */
 bool work_borrows(const struct work *w);
 enum disk_need work_disk_need(const struct work *w); /* the greatest of its commands */
 bool work_needs_value(const struct work *w, struct txn_key id);

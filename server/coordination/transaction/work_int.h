@@ -137,7 +137,7 @@ struct work_ahead;
 struct work {
     struct work_context *context;
     uint64_t bytes_max;
-    bool is_exec, no_touch, read_only, borrows, scripts, is_for_all_keys;
+    bool is_exec, no_touch, read_only, borrows, scripts;
     enum memory_use script_use; /* what the participants are asked to allow a script with unknown flags */
     uint8_t proto;
     int last_db;

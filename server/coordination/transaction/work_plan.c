@@ -48,15 +48,6 @@ static size_t part_of_slot(struct planner *p, unsigned slot) {
     return w->shard_count - 1;
 }
 
-static void add_all_shards(struct planner *p) {
-    int previous = INT32_MIN;
-    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
-        int shard = p->map->shard_of(p->map->owner, slot);
-        if (shard != previous) part_of_slot(p, slot);
-        previous = shard;
-    }
-}
-
 struct work_key *work_find_key(const struct work *w, int db, struct slice name) {
     if (w->key_count <= SEARCHED_KEYS_MAX) {
         for (size_t i = 0; i < w->key_count; i++)
@@ -178,27 +169,6 @@ static void add_command(struct planner *p, const struct command_spec *spec, cons
         add_split_steps(p, c, split);
     }
     c->step_count = w->step_count - c->first_step;
-}
-
-bool work_is_for_all_keys(const struct command_words *c) {
-    if (c->spec == NULL || !command_arity_ok(c->spec, c->argc)) return false;
-    return c->spec->id == CMD_FLUSHDB || c->spec->id == CMD_FLUSHALL || c->spec->id == CMD_SWAPDB;
-}
-
-/* Returns false if the EXEC is another one. Other commands could not borrow the values that it leaves. */
-static bool add_command_for_all_keys(struct planner *p, const struct call *exec) {
-    struct work *w = p->work;
-    struct command_words words = {.db = w->last_db};
-    if (exec->argc > 1 || session_multi_count(exec->session) != 1) return false;
-    words.spec = session_multi_at(exec->session, 0, &words.argv, &words.argc);
-    if (!work_is_for_all_keys(&words)) return false;
-    words.argv = copy_arguments(words.argv, words.argc);
-    add_all_shards(p);
-    for (size_t part = 0; part < w->shard_count; part++)
-        *APPEND(w->steps, w->step_count) = (struct work_step){.words = words, .part = part};
-    *APPEND(w->commands, w->command_count) =
-        (struct work_command){.words = words, .split = SPLIT_OK, .step_count = w->step_count};
-    return true;
 }
 
 /* As ordinary reads, conditions need no copy of a large value, and nothing new of the participants. */
@@ -393,13 +363,11 @@ struct work *work_plan(struct work_context *context, const struct call *call, co
     rng_seed(&w->draws, w->by_name.seed);
     *APPEND(w->shards, w->shard_count) = (struct work_shard){.part.shard = map->own_shard};
     struct planner p = {.work = w, .map = map};
-    w->is_for_all_keys = w->is_exec && add_command_for_all_keys(&p, call);
     if (w->is_exec)
         add_conditions(&p, call);
     else
         add_command(&p, call->spec, call->argv, call->argc);
-    for (size_t i = 0; w->is_exec && !w->is_for_all_keys && i < session_multi_count(s) && p.error == NULL;
-         i++) {
+    for (size_t i = 0; w->is_exec && i < session_multi_count(s) && p.error == NULL; i++) {
         const struct slice *argv;
         int argc;
         const struct command_spec *spec = session_multi_at(s, i, &argv, &argc);
@@ -447,8 +415,13 @@ static void add_discovered(struct planner *p, const struct txn_key *keys, size_t
     if (w->has_unknown_script) mark_script_shards(w, script);
 }
 
-static void search_all_shards(struct planner *p) {
-    add_all_shards(p);
+static void add_all_shards(struct planner *p) {
+    int previous = INT32_MIN;
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
+        int shard = p->map->shard_of(p->map->owner, slot);
+        if (shard != previous) part_of_slot(p, slot);
+        previous = shard;
+    }
     p->work->searches = true;
     p->work->map = *p->map;
 }
@@ -489,7 +462,7 @@ const char *work_plan_discovered(struct work *w, const struct work_map *map, con
     struct planner p = {.work = w, .map = map};
     work_plan_copies(w);
     if (count) add_discovered(&p, keys, count);
-    if (w->wants_all_shards) search_all_shards(&p);
+    if (w->wants_all_shards) add_all_shards(&p);
     place_again(w);
     return p.error;
 }
@@ -616,10 +589,6 @@ void work_name_call(const struct work *w, struct call *call) {
 
 bool work_is_read_only(const struct work *w) {
     return w->read_only;
-}
-
-const struct command_words *work_command_for_all_keys(const struct work *w) {
-    return w->is_for_all_keys ? &w->commands[0].words : NULL;
 }
 
 bool work_borrows(const struct work *w) {

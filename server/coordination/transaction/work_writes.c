@@ -81,7 +81,7 @@ void work_read_command(const struct work_context *context, struct fields *in, st
 
 static void read_command(struct work_writes *ws, struct fields *in, struct command_words *c) {
     work_read_command(ws->context, in, &ws->argv, c);
-    if (!work_is_data_command(c) && !work_is_for_all_keys(c)) fields_fail(in);
+    if (!work_is_data_command(c)) fields_fail(in);
 }
 
 static void read_key(const struct work_writes *ws, struct fields *in, struct txn_key *key) {

@@ -30,12 +30,6 @@ const struct txn_record *txn_lock_of(const struct keyspace *ks, int db, struct s
     return txn_table_lock_of(&ks->txn, db, key);
 }
 
-/* It is granted only while there is no other lock. */
-const struct txn_record *txn_lock_of_all_keys(const struct keyspace *ks) {
-    const struct txn_record *oldest = txn_record_next(ks, TXN_LOCK, NULL);
-    return oldest && txn_keys_are_all(oldest->keys, oldest->key_count) ? oldest : NULL;
-}
-
 const struct txn_record *txn_oldest_lock_in(const struct keyspace *ks, const struct slot_set *slots) {
     TXN_RECORDS_FOR(lock, ks, TXN_LOCK) {
         if (txn_lock_is_in(lock, slots)) return lock;

@@ -40,7 +40,6 @@ const struct txn_record *txn_record_find(const struct keyspace *ks, enum txn_rec
 const struct txn_record *txn_record_next(const struct keyspace *ks, enum txn_record_kind kind,
                                          const struct txn_record *record);
 const struct txn_record *txn_lock_of(const struct keyspace *ks, int db, struct slice key);
-const struct txn_record *txn_lock_of_all_keys(const struct keyspace *ks);
 const struct txn_record *txn_oldest_lock_in(const struct keyspace *ks, const struct slot_set *slots);
 #define TXN_RECORDS_FOR(record, ks, kind)                                                                    \
     for (const struct txn_record *record = NULL; (record = txn_record_next(ks, kind, record)) != NULL;)

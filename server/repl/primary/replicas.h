@@ -56,7 +56,6 @@ struct replica {
     bool functions_only, capa_catch_up;
     bool capa_site_catch_up; /* between sites, it takes a catch-up of any size */
     bool keeps_transactions; /* it stores the locks and commit records of transactions across shards */
-    bool locks_all_keys;     /* as their successor, it can finish a flush or swap of all shards */
     /* The feature level that it has stated, and the lowest one among it and the replicas behind it. */
     unsigned level, chain_level;
     bool is_redis_with_modules; /* it has its level from redis-replicas-have-modules */

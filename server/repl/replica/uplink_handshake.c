@@ -42,7 +42,6 @@ static void send_capabilities(struct connection *c) {
     const char *names[] = {"eof",
                            "psync2",
                            "transactions",
-                           "all-keys",
                            "uses",
                            u->sync_overflowed ? NULL : "frames",
                            repl_has_site(u->parts.conf) && can_catch_up(u) ? "site-catch-up" : NULL,
