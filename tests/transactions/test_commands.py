@@ -79,7 +79,7 @@ def run_cases(node, names, keys):
     while ends < len(keys):
         _, _, channel, event = listener.read()
         events[channel].append(event)
-        ends += channel.endswith(b":end")
+        ends += channel.endswith(b":end") and event == b"setbit"
     return results, events
 
 
