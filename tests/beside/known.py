@@ -30,7 +30,7 @@ def allowed_with(*remedies: str) -> Allowed:
     """What the file allows behind proxies that have these settings."""
     allowed = Allowed.NOTHING
     for name, _violation, _reason, remedy in BEHIND_PROXIES:
-        if set(remedy.replace("`", "").split(" or ")).isdisjoint(remedies):
+        if remedy.strip("`") not in remedies:
             allowed |= Allowed[name.upper().replace(" ", "_")]
     return allowed
 
