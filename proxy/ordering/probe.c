@@ -14,8 +14,13 @@ struct probe {
     char at[TOPOLOGY_TEXT_MAX + 1]; /* where the probe was last sent */
 };
 
-static struct slice key_of(const uint32_t *place) {
-    return (struct slice){(const char *)place, sizeof(*place)};
+/* With one shard, all slots have the same probe, so that a pipeline keeps its exact order. A probe that is
+ * under way keeps its scope when the map changes. */
+static struct slice key_of(const struct clients *c, const uint32_t *place) {
+    const struct topology *map = c->servers->map;
+    bool is_for_all = c->probes->count ? map_get(c->probes, SLICE("all")) != NULL
+                                       : topology_is_deployment(map) && topology_shards(map) == 1;
+    return is_for_all ? SLICE("all") : (struct slice){(const char *)place, sizeof(*place)};
 }
 
 void probe_init(struct clients *c) {
@@ -31,7 +36,7 @@ void probe_deinit(struct clients *c) {
 }
 
 static struct probe *probe_of(const struct clients *c, uint32_t place) {
-    return map_get(c->probes, key_of(&place));
+    return c->probes->count ? map_get(c->probes, key_of(c, &place)) : NULL;
 }
 
 bool probe_pending(const struct clients *c, uint32_t place) {
@@ -53,7 +58,7 @@ void probe_begin(struct clients *c, uint32_t place, uint64_t serial, const char 
     if (probe == NULL) {
         probe = mem_zalloc(sizeof(*probe));
         list_init(&probe->waiting);
-        map_put(c->probes, key_of(&place), probe);
+        map_put(c->probes, key_of(c, &place), probe);
     }
     must(serial != 0 && strlen(at) < sizeof(probe->at));
     probe->serial_of_probe = serial;
@@ -72,7 +77,7 @@ void probe_wait(struct clients *c, uint32_t place, struct retry *wait,
 }
 
 static void resume_waiting(struct clients *c, uint32_t place) {
-    struct probe *probe = map_remove(c->probes, key_of(&place));
+    struct probe *probe = map_remove(c->probes, key_of(c, &place));
     while (probe && !list_empty(&probe->waiting)) {
         struct retry *next = LIST_OWNER(probe->waiting.next, struct retry, link);
         list_remove(&next->link);

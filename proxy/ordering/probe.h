@@ -12,7 +12,9 @@
  *
  * The oldest request is the probe. This matters when a slot moves again while requests are being resent:
  * the old server's last MOVED, for request 4, can make 4 the probe before the new server has rejected 2
- * and 3. Then 2 takes over, and 4 waits. Age is request.serial. */
+ * and 3. Then 2 takes over, and 4 waits. Age is request.serial.
+ *
+ * In a deployment with one shard, read "shard" for "slot". */
 #ifndef TORC_PROXY_PROBE_H
 #define TORC_PROXY_PROBE_H
 

@@ -134,7 +134,7 @@ def perform(sandbox: Sandbox, start: Start, program: str, case: Case, seed: str)
             is_done.set()
 
     def unexplained_with(*reads: Request) -> str:
-        if not target.allowed:
+        if Allowed.ALL_KEYS not in target.allowed:  # there is one shard
             return unexplained([*run.history, *reads], condition.evicts)
         try:
             return unexplained_on_shards(run.history, reads, target.allowed, condition.evicts)

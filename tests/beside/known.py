@@ -30,7 +30,7 @@ def allowed_with(*remedies: str) -> Allowed:
     """What the file allows behind proxies that have these settings."""
     allowed = Allowed.NOTHING
     for name, _violation, _reason, remedy in BEHIND_PROXIES:
-        if remedy.strip("`") not in remedies:
+        if set(remedy.replace("`", "").split(" or ")).isdisjoint(remedies):
             allowed |= Allowed[name.upper().replace(" ", "_")]
     return allowed
 

@@ -221,6 +221,13 @@ def strict_machines(sandbox: Sandbox, _program: str, options: Sequence[str]) -> 
     return target
 
 
+def one_shard(sandbox: Sandbox, _program: str, options: Sequence[str]) -> Target:
+    children, deployment = start_machines(sandbox, shards=1, proxy_options={"threads": 2})
+    target = Deployed(children, deployment.up, options)
+    target.allowed = allowed_with("shards: 1")
+    return target
+
+
 def sentinel_mode(sandbox: Sandbox, _program: str, options: Sequence[str]) -> Target:
     children, deployment = start_machines(sandbox, shards=1)
     return SentinelMode(children, deployment.up, options)
@@ -242,5 +249,6 @@ TARGETS = {
     "up": Row(plain_up, is_deployment=True),
     "machines": Row(three_machines, is_deployment=True),
     "strict": Row(strict_machines, is_deployment=True),
+    "one": Row(one_shard, is_deployment=True),
     "sentinel": Row(sentinel_mode, is_deployment=True),
 }

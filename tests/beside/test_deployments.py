@@ -25,7 +25,8 @@ def covering_set(seed, target):
     pairs.update(ALWAYS)
     if target in ("up", "machines"):
         pairs.update(itertools.product(WORKS, CRASHES), itertools.product(["shared"], FAILURES))
-    cases = sorted(Case(work, condition, target) for work, condition in pairs if target != "sentinel" or condition not in FAILURES)
+    left_out = {"sentinel": FAILURES, "one": ["down"]}.get(target, ())  # they need a proxy, or a second shard
+    cases = sorted(Case(work, condition, target) for work, condition in pairs if condition not in left_out)
     return sorted(cases, key=lambda case: (case.condition in CRASHES + FAILURES, CONDITIONS[case.condition].evicts))
 
 

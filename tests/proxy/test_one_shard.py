@@ -104,6 +104,21 @@ def test_a_command_for_one_shard_arrives_whole(sandbox, groups):
     assert deployment.proxy.info("stats")["proxy_split"] == 0
 
 
+def test_a_pipeline_keeps_its_order_through_a_handover(sandbox):
+    """The replica's MONITOR shows what it copies, and later what it runs."""
+    deployment = deploy(sandbox, {"mymaster": 2})
+    c, monitor, successor = deployment.proxy.connect(), deployment.replicas()[0].connect(), deployment.replicas()[0]
+    monitor.run("MONITOR")
+    deployment.request_handover()
+    count, rounds_left = 0, 3
+    while rounds_left:
+        rounds_left -= successor.info("replication")["role"] == "master"
+        assert set(replies(c, [("SET", HERE[n % 7], n) for n in range(count, count + 500)])) == {b"OK"}
+        count += 500
+    writes = (line for line in iter(monitor.read, None) if b'"SET" "k' in line)
+    assert [int(next(writes).split(b'"')[-2]) for _ in range(count)] == list(range(count))
+
+
 def test_commands_that_the_proxy_answers_work_in_multi(sandbox):
     commands = [("CLIENT", "GETNAME"), ("SET", A, 1), ("CLIENT", "SETNAME", "worker"), ("CLIENT", "SETNAME", "no good"), ("CLIENT", "GETNAME"),
                 ("INCR", A), ("ACL", "WHOAMI"), ("COMMAND", "GETKEYS", "GET", A), ("OBJECT", "HELP"), ("CLIENT", "NO-TOUCH", "ON"), ("GET", A)]
