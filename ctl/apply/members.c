@@ -333,7 +333,12 @@ static bool forget_sentinel(struct apply *a, const struct step *step) {
     /* When a standby ends, its sentinels leave the record and join again. FORGET would miss one in between.
      */
     if (observed_of(a, step->process)->answers) await_joined(a, step);
-    if (!ctl_is_ok(l, ctl_command_texts(l, &step->words, 0))) return ctl_error(a->c, "%s", l->why);
+    bool is_forgotten = ctl_is_ok(l, ctl_command_texts(l, &step->words, 0));
+    LAYOUT_FOR(p, &a->layout) { /* the connected sentinel may be one that has just left */
+        is_forgotten = is_forgotten || (will_vote(a, p) && apply_reach(a, p) &&
+                                        ctl_is_ok(&a->link, ctl_command_texts(&a->link, &step->words, 0)));
+    }
+    if (!is_forgotten) return ctl_error(a->c, "%s", l->why);
     CTL_WAIT(w, l, CTL_WAIT_MS) {
         bool is_settled = true;
         LAYOUT_FOR(p, &a->layout) {
