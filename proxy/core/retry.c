@@ -47,6 +47,15 @@ void retry_after(struct thread *t, struct retry *retry, unsigned tries,
     arm(t);
 }
 
+struct retry *retry_take(struct thread *t, uint64_t serial) {
+    LIST_EACH(struct retry, retry, &t->retries, link) {
+        if (retry->serial != serial) continue;
+        list_remove(&retry->link);
+        return retry;
+    }
+    return NULL;
+}
+
 bool retry_is_over(const struct thread *t, int64_t since_us) {
     return t->closing || io_now_us(t->io) - since_us > (int64_t)t->conf->request_timeout_ms * 1000;
 }

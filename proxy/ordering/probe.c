@@ -61,6 +61,9 @@ void probe_begin(struct clients *c, uint32_t place, uint64_t serial, const char 
         map_put(c->probes, key_of(c, &place), probe);
     }
     must(serial != 0 && strlen(at) < sizeof(probe->at));
+    uint64_t former = probe->serial_of_probe;
+    struct retry *pausing = former && former != serial ? retry_take(c->thread, former) : NULL;
+    if (pausing) probe_wait(c, place, pausing, pausing->run);
     probe->serial_of_probe = serial;
     memcpy(probe->at, at, strlen(at) + 1);
 }

@@ -16,6 +16,7 @@
 #include "proxy/servers/cursors.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 #include <stdio.h>
+#include <sys/param.h>
 
 #define HOPS_MAX    5        /* redirects that are followed without a pause */
 #define REPLACED_US 3000000  /* how much later than the proxy a server may learn of a failover */
@@ -135,6 +136,7 @@ static struct backend *next_backend(const struct request *r, struct upstream *to
 }
 
 static void resend_aside(struct thread *t, struct retry *retry);
+static void hold(struct thread *t, struct parked *p);
 
 static struct parked *parked_new(struct request *r, int db, uint8_t proto, uint64_t conns_id,
                                  struct credentials *as) {
@@ -201,7 +203,11 @@ static void resend(struct thread *t, struct retry *retry) {
     bool is_wanted = !p->is_private || r->client;
     if (b == NULL && to && !times_out && is_wanted && !to->busy_conn &&
         (p->waits || upstream_awaits_role(to))) {
-        retry_after(t, retry, p->tries++, resend);
+        p->tries++;
+        if (p->is_private || p->at[0] || probe_is(clients_of(t), r->place, r->serial))
+            retry_after(t, retry, p->tries - 1, resend);
+        else
+            hold(t, p); /* its probe has given up; without a new one, a later request could pass it */
         return;
     }
     if (b) {
@@ -452,7 +458,8 @@ static void hold(struct thread *t, struct parked *p) {
     }
     r->flags |= REQUEST_PROBES;
     probe_begin(c, r->place, r->serial, "");
-    retry_after(t, &p->retry, r->redirects++, resend);
+    if (r->redirects < UINT8_MAX) r->redirects++;
+    retry_after(t, &p->retry, MAX(r->redirects - 1u, p->tries), resend);
 }
 
 static struct parked *park_unsent(const struct client *c, struct request *r, struct slice text) {
@@ -594,9 +601,11 @@ static bool may_read_again(const struct backend *b, struct request *r) {
     return !(r->flags & REQUEST_PASSING) && !recovery_may_be_passed(r) && ++r->losses < REQUEST_LOSSES_MAX;
 }
 
-/* A former primary may have run a later write of the same client, or have lost an earlier one. */
+/* A read of a former primary must keep its place among the writes of its client, which are being resent. */
 static bool may_ask_other(struct backend *b, struct request *r) {
-    bool has_order = recovery_may_be_passed(r) || detour_applies(request_whole(r), b->conns_id);
+    const struct client *c = request_whole(r)->client;
+    bool has_order =
+        c && (c->flags & CLIENT_DETOURS || c->order.flight.effects & (EFFECTS_WRITES | EFFECT(PROGRAM)));
     return !backend_blocks(b, r) && !(b->upstream->demoted_us && has_order) && reads_ask_other(b, r);
 }
 

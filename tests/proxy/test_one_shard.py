@@ -6,7 +6,7 @@ import pytest
 from lib import Deployment, wait_until
 from lib.moves import slot_of
 from lib.proxy_clients import pipeline
-from lib.resp import ReplyError, replies
+from lib.resp import ReplyError, encode, replies
 from lib.transactions import multi
 
 CLUSTER = ("--cluster-enabled", "yes")
@@ -117,6 +117,40 @@ def test_a_pipeline_keeps_its_order_through_a_handover(sandbox):
         count += 500
     writes = (line for line in iter(monitor.read, None) if b'"SET" "k' in line)
     assert [int(next(writes).split(b'"')[-2]) for _ in range(count)] == list(range(count))
+
+
+def test_a_read_follows_the_unsent_write_before_it_to_the_successor(sandbox):
+    """Other clients fill the connection to the paused primary, so the pipeline behind them is never sent there."""
+    deployment = deploy(sandbox, {"mymaster": 2}, proxy_options=("--threads", 1))
+    deployment.set_down_after(3000)
+    c, *others = (deployment.proxy.connect() for _ in range(100))
+    assert c.run("SET", A, "old") == b"OK"
+    with deployment.primary().paused():
+        for other in others * 8:
+            other.send("SET", B, "x" * 8000)
+        deployment.proxy.run("PING")
+        c.socket.sendall(encode(("SET", A, "new")) + encode(("GET", A)))
+        assert [c.read(), c.read()] == [b"OK", b"new"]
+
+
+def test_waiting_requests_keep_their_order_when_their_probe_is_dropped(sandbox):
+    """With two shards each key has its own probe, so each is a chance for a second push to pass the first."""
+    deployment = deploy(sandbox, {"one": 1, "two": 1}, proxy_options=("--threads", 1))
+    proxy, primary = deployment.proxy, deployment.primary("one")
+    leaving, staying = ({key: proxy.connect() for key in HERE} for _ in range(2))
+    primary.stop()
+    for key in HERE:
+        leaving[key].send("LLEN", key)
+        proxy.run("PING")
+        staying[key].send("RPUSH", key, "first")
+        proxy.run("PING")
+    for left, key in enumerate(HERE, 1):
+        leaving[key].close()
+        wait_until(lambda: proxy.info("clients")["connected_clients"] <= 2 * len(HERE) + 1 - left, "the proxy has dropped the client")
+    for key in HERE:
+        staying[key].send("RPUSH", key, "second")
+    primary.start()
+    assert [(c.read(), c.read()) for c in staying.values()] == [(1, 2)] * len(HERE)
 
 
 def test_commands_that_the_proxy_answers_work_in_multi(sandbox):
