@@ -52,18 +52,6 @@ static void refuse(struct client *c, const struct command_spec *spec, const char
     client_reply_end(c);
 }
 
-/* Only a pinned database gives its keys other slots, so the later commands are routed as without SELECT. */
-static void enqueue_select(struct client *c, const struct command_spec *spec, const struct slice *argv,
-                           int argc, struct slice text) {
-    int db = command_database_number(argv[1]);
-    if (db < 0 || db >= c->thread->conf->databases)
-        refuse(c, spec, " with an index that is out of range");
-    else if (command_crossed_pin(&c->servers->map->pins, c->db, spec, argv, argc, true))
-        refuse(c, spec, " into or out of a pinned database. Send it before the transaction");
-    else
-        transaction_queue_select(c, spec, text, db);
-}
-
 static void enqueue_for_only_shard(struct client *c, const struct command_spec *spec, struct slice text) {
     if (topology_shards(c->servers->map) != 1) {
         refuse(c, spec, " with several shards. Send it outside the transaction");
@@ -119,6 +107,18 @@ static void run_for_connection(struct amendments *a, struct request *whole, cons
         (spec->route == ROUTE_LOCAL ? local_run : subscriptions_run)(c, spec, argv, argc);
     }
     amendments_await_reply(a, last);
+}
+
+/* Only a pinned database gives its keys other slots, so the later commands are routed as without SELECT. */
+static void enqueue_select(struct client *c, const struct command_spec *spec, const struct slice *argv,
+                           int argc, struct slice text) {
+    int db = command_database_number(argv[1]);
+    if (db < 0 || db >= c->thread->conf->databases)
+        transaction_queue_amended(c, spec, text, QUEUED_LOCAL, run_for_connection); /* for its error */
+    else if (command_crossed_pin(&c->servers->map->pins, c->db, spec, argv, argc, true))
+        refuse(c, spec, " into or out of a pinned database. Send it before the transaction");
+    else
+        transaction_queue_select(c, spec, text, db);
 }
 
 static enum queued_kind kind_for_connection(const struct command_spec *spec) {

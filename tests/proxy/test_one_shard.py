@@ -155,7 +155,8 @@ def test_waiting_requests_keep_their_order_when_their_probe_is_dropped(sandbox):
 
 def test_commands_that_the_proxy_answers_work_in_multi(sandbox):
     commands = [("CLIENT", "GETNAME"), ("SET", A, 1), ("CLIENT", "SETNAME", "worker"), ("CLIENT", "SETNAME", "no good"), ("CLIENT", "GETNAME"),
-                ("INCR", A), ("ACL", "WHOAMI"), ("COMMAND", "GETKEYS", "GET", A), ("OBJECT", "HELP"), ("CLIENT", "NO-TOUCH", "ON"), ("GET", A)]
+                ("INCR", A), ("ACL", "WHOAMI"), ("COMMAND", "GETKEYS", "GET", A), ("OBJECT", "HELP"), ("CLIENT", "NO-TOUCH", "ON"), ("GET", A),
+                ("SELECT", 16), ("INCR", A), ("SELECT", 1), ("SELECT", "x"), ("INCR", A), ("SELECT", 0)]
     discarded = [("MULTI",), ("CLIENT", "SETNAME", "other"), ("DISCARD",), ("WATCH", A), ("INCR", A), ("MULTI",), ("CLIENT", "SETNAME", "other"), ("EXEC",)]
     commands = [("MULTI",), *commands, ("EXEC",), *discarded, ("MULTI",), ("CLIENT", "GETNAME"), ("EXEC",)]
     assert str(replies(deploy(sandbox, {"one": 1}).proxy.connect(), commands)) == str(replies(sandbox.server().connect(), commands))

@@ -727,7 +727,7 @@ static void show_queued(const struct client *c, const struct transaction *t,
     buf_deinit(&room);
 }
 
-static bool is_for_connection(const struct queued *q) {
+static bool changes_connection(const struct queued *q) {
     return q->kind == QUEUED_SETTING || q->kind == QUEUED_SUBSCRIPTION;
 }
 
@@ -738,7 +738,7 @@ static bool plan_phases(struct client *c, struct transaction *t) {
         resp_errorf(client_reply_begin(c),
                     "EXECABORT Transaction discarded because of: %s, '%s' cannot run %s. "
                     "Send it outside the transaction",
-                    is_for_connection(misfit) ? "through the proxy" : "with several shards",
+                    changes_connection(misfit) ? "through the proxy" : "with several shards",
                     misfit->spec->name,
                     t->watches    ? "here after WATCH"
                     : t->exec.len ? "here with conditions"
@@ -749,7 +749,7 @@ static bool plan_phases(struct client *c, struct transaction *t) {
     for (const struct queued *q = queued_of(t); q < queued_of(t) + t->count; q++) {
         if (q->kind == QUEUED_QUERY && q->phase == EXEC_INSIDE)
             t->places = (struct places){PLACE_CROSS, true};
-        if (q->phase == EXEC_BEFORE) *(is_for_connection(q) ? &t->sets_before : &t->runs_before) = true;
+        if (q->phase == EXEC_BEFORE) *(changes_connection(q) ? &t->sets_before : &t->runs_before) = true;
     }
     if (!t->runs_before || !t->selects) return true;
     reply_error(
