@@ -52,8 +52,9 @@ def test_a_watch_is_renewed_without_exec_and_in_its_own_database(sandbox):
     watchers = {key: deployment.proxy.connect() for key in ("same", "changed")}
     for key, watcher in watchers.items():
         replies(watcher, [("SELECT", 1), ("WATCH", key), ("SELECT", 2)])
-    change_owner(deployment, "", "handover")
-    wait_until(lambda: deployment.primary("a").info("clients")["watching_clients"] == 2, "the proxy has renewed the watches")
+    for _ in range(2):
+        change_owner(deployment, "", "handover")
+        wait_until(lambda: deployment.primary("a").info("clients")["watching_clients"] == 2, "the proxy has renewed the watches")
     replies(deployment.proxy.connect(), [("SELECT", 1), ("SET", "changed", 1), ("SELECT", 2), ("SET", "same", 1)])
     assert [multi(watcher, ("INCR", key)) for key, watcher in watchers.items()] == [[2], None]
 
