@@ -119,7 +119,7 @@ def test_project_of_the_second_release_goes_on_and_moves_into_one_container(sand
     project.down()
     assert_whole(project.up(shipped("compose.yaml"), "second"), 3)
 
-    (move,) = page_blocks("upgrade.md", "Upgrade Compose from 0.2.0")
+    (move,) = page_blocks("../reference/older-releases.md", "Upgrade Compose from 0.2.0")
     run_block(move, project.run_command)
     (service,) = project.containers.values()
     assert_whole(service, 4)

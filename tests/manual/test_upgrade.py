@@ -1,4 +1,4 @@
-"""Runs the restarts by hand of upgrade.md as they are printed, between earlier releases and these programs."""
+"""Runs the restarts by hand of upgrade.md and older-releases.md as they are printed, between earlier releases and these programs."""
 import collections
 import os
 import pathlib
@@ -20,7 +20,7 @@ def old(request):
     by_hand = page_blocks("upgrade.md", "Restart by hand")
     if request.param != "first_release":
         return Release(request.getfixturevalue(request.param), False, by_hand, by_hand)
-    return Release(request.getfixturevalue("first_release"), True, by_hand, page_blocks("upgrade.md", "Roll back to 0.1.0"))
+    return Release(request.getfixturevalue("first_release"), True, by_hand, page_blocks("../reference/older-releases.md", "Roll back to 0.1.0"))
 
 
 def start_released(sandbox, released):
@@ -70,7 +70,7 @@ def test_upgrade_and_rollback_disturb_no_client(sandbox, old):
         assert sum(cut_off.values()) <= 3 * len(old_clients.threads)
         deployment.ctl_program = sandbox.program("torc-ctl")
         if old.is_first:
-            operator.follow(*page_blocks("upgrade.md", "Upgrade from 0.1.0"))
+            operator.follow(*page_blocks("../reference/older-releases.md", "Upgrade from 0.1.0"))
             assert all(server.info("replication")["sentinel_managed"] == 1 for server in deployment.servers)
         wait_until(lambda: deployment.ctl("--yes", "user", "set", "shop", "on", ">secret", "+@all").status == 0, "the user is shared")
         deployment.order("config", "set", "maxmemory-samples", 9)

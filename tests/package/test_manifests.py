@@ -118,7 +118,7 @@ def test_deployment_of_the_second_release_is_updated_under_load_and_moves_to_the
         done = plane.helm("install", "torc2", CHART, "--set", "image=torc,passwordSecret=torc2,shards=2,replicas=1,proxy.count=1",
                           "--wait", "--wait-for-jobs")
         assert done.returncode == 0, done.stdout
-        (move,) = page_blocks("upgrade.md", "Upgrade the Kubernetes manifests of 0.2.0")
+        (move,) = page_blocks("../reference/older-releases.md", "Upgrade the Kubernetes manifests of 0.2.0")
         run_block(move, manifests.run_command)
         (proxy,) = (pod for name, pod in kubelet.pods.copy().items() if name.startswith("torc2-proxy"))
         assert proxy.client(password="new").dbsize() == len(keys)
