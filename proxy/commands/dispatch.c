@@ -138,7 +138,7 @@ static struct slice multibulk(const struct way *way, struct buf *room) {
 static void hold(const struct way *way, uint32_t place) {
     struct client *c = way->client;
     struct buf room = {0};
-    redirect_hold(c, request_for(way, place), multibulk(way, &room));
+    redirect_park(c, request_for(way, place), multibulk(way, &room));
     buf_deinit(&room);
 }
 
@@ -151,7 +151,7 @@ static void send_fresh(const struct way *way, uint32_t place) {
     if (b)
         send_request(way, b, r);
     else if (u && redirect_may_wait(c->servers, place))
-        redirect_hold(c, r, multibulk(way, &room));
+        redirect_park(c, r, multibulk(way, &room));
     else
         fresh_reads_refuse(r, u);
     buf_deinit(&room);
@@ -432,7 +432,7 @@ static void hold_blocking(const struct way *way, uint32_t place) {
     struct buf room = {0};
     struct request *r = request_for(way, place);
     r->piece = NULL;
-    redirect_hold_blocking(way->client, r, multibulk(way, &room));
+    redirect_park_blocking(way->client, r, multibulk(way, &room));
     buf_deinit(&room);
 }
 

@@ -17,7 +17,7 @@ bool halts_took(const struct request *r) {
     return r->flags & REQUEST_FAILED && halts_is_error(&r->reply);
 }
 
-/* A command that has timed out need not run, and its whole may be gone. What sets up the connection must. */
+/* A client's command that has timed out is not resent. A command that sets up the connection always is. */
 static bool is_given_up(const struct request *r, const struct request *cause) {
     return r->flags & REQUEST_ANSWERED && (r == cause || r->spec || r->whole);
 }

@@ -32,7 +32,7 @@ struct alternation {
     unsigned changes;
 };
 
-/* The sum of some held requests. */
+/* The combined footprints of some held requests. */
 struct summary {
     bool has_any;
     uint64_t effects;
@@ -62,7 +62,7 @@ uint64_t held_awaits(const struct footprint *f) {
     return EFFECTS_WRITES | (announces ? EFFECT(PROGRAM) : 0);
 }
 
-/* Those of its effects that held_awaits can name. */
+/* The effects of a sent command for which a held request may wait (held_awaits). */
 static uint64_t effects_of(const struct command_spec *spec) {
     return order_write_effect(spec) | (spec->id == CMD_EXEC || scripts_runs(spec) ? EFFECT(PROGRAM) : 0);
 }
@@ -80,7 +80,8 @@ bool held_precedes(const struct client *c, const struct footprint *f, uint32_t p
 
 /* --- two patterns that would otherwise take a round trip for each key --- */
 
-/* A key that is deleted and filled again is being replaced. A conditional SET may take a lock again. */
+/* A deletion is no signal if the next command fills its key again. A conditional SET does not count,
+ * because it may be taking a lock that the deletion has released. */
 static void note_replacement(struct held *held, const struct request *r, struct slice key, int argc) {
     struct held_request *last = request_at(held->requests.prev);
     bool fills = r->spec->flags & COMMAND_DENYOOM &&
@@ -194,7 +195,7 @@ static void send_text(struct client *c, struct request *r, struct slice text) {
         c->thread->stats.forwarded += r->whole == NULL;
         backend_send(b, r, text.ptr, text.len);
     } else if (u && redirect_may_wait(c->servers, r->place)) {
-        redirect_hold(c, r, text);
+        redirect_park(c, r, text);
     } else {
         char error[UPSTREAM_REFUSAL_MAX];
         c->thread->stats.refused_down++;
@@ -231,8 +232,9 @@ static bool must_stay(const struct client *c, const struct held_request *h, cons
            flight_passed(sent, c->servers->map, f->overlaps, f->slot);
 }
 
-/* While requests may be on their way to another server, a held one waits for all that were sent before it.
- * The slots of one request may have parted then, so it runs alone. */
+/* Moves the held requests whose turn has come to `due`. During a redirect, a held request waits for all that
+ * were sent before it. One with several slots then runs alone, because they may be on different shards now.
+ */
 static void take_due(struct client *c, struct link *due) {
     struct held *held = c->held;
     bool is_settled = order_via(c) == VIA_SHARED && c->clients->probes->count == 0, is_stopped = false;

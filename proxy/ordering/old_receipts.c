@@ -6,7 +6,7 @@
 
 #define DRIFT_DIVISOR 32 /* as for leases, a server's clock may run about 3 % faster than the proxy's */
 
-/* That release refuses a name for a script. A coordinator's requests have no client. */
+/* Release 0.5.0 refuses a name for a script. A request to a coordinator has no client to look at. */
 static bool takes_name(const struct backend *b, const struct request *r) {
     const struct request *whole = request_whole(r);
     if (!(*b->upstream->traffic->map)->has_replicas) return false; /* the receipt would end with its server */

@@ -76,7 +76,8 @@ static int64_t start_of_wait_us(const struct client *c, const struct upstream *u
     return upstream_wait_start_us(u, since_us);
 }
 
-/* A waiter's pop has its own timeout, and is repeated anyway. */
+/* A pop on several shards (client.waiter) is never extended: it has its own timeout, and is repeated anyway.
+ */
 enum outage_verdict outage_judge(struct thread *t, struct request *whole, struct slice text,
                                  const struct upstream *u, int64_t *since_us) {
     struct client *c = whole->client;

@@ -8,7 +8,7 @@
 
 #define POLL_US 20000
 
-/* The client's last one on a connection. */
+/* The client's last timed-out write on one connection. */
 struct overdue_write {
     uintptr_t backend; /* may be freed; a new one at this address has only later requests */
     int64_t sent_us;

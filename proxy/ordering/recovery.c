@@ -40,7 +40,8 @@ bool recovery_may_be_passed(const struct request *r) {
     return false;
 }
 
-/* Half a reply cannot be taken back, so its client would be closed, along with its other requests. */
+/* Whether to collect a reply before passing it on. If a server fails after the client has got half a reply,
+ * the proxy must close that client, and its other requests fail too. */
 bool recovery_collects(const struct backend *b, const struct request *r) {
     if (!b->understands[VERB_SENDER] || r->client == NULL || r->flags & REQUEST_PASSING) return false;
     bool has_effects = r->client->order.flight.effects & (EFFECTS_WRITES | EFFECT(PROGRAM) | EFFECT(MESSAGE));
@@ -86,7 +87,7 @@ static void take_reply(struct inquiry *q, struct slice receipt) {
 
 static void ask(struct thread *t, struct retry *retry);
 
-/* Release 0.5.0 knows nothing of the requests behind a named one. */
+/* A server of release 0.5.0 proves only that the named request has not run, and nothing about later ones. */
 static bool has_not_run(const struct inquiry *q, struct slice reply) {
     const struct request *r = q->of.request;
     if (r->losses >= REQUEST_LOSSES_MAX) return false;
@@ -132,8 +133,8 @@ static bool blocking_waits(struct inquiry *q) {
     return true;
 }
 
-/* The answer also waits for the participants. A blocking command has its own timeout (waiters.h), and an
- * element that it has popped must be put back. */
+/* Whether the inquiry about a request across shards goes on. Its answer depends on all participants. A
+ * blocking command has its own timeout (waiters.h), and an element that it has popped must be put back. */
 static bool across_waits(struct inquiry *q) {
     struct thread *t = q->thread;
     const struct request *whole = q->of.whole;

@@ -115,8 +115,8 @@ static void fail_down(struct thread *t, struct request *r, uint16_t slot, const 
         request_fail(t, r, "%s", upstream_refusal(to, text));
 }
 
-/* Whether `r` may run long in slices, and has no order to keep. Others must not wait for it at the next
- * owner, so it takes no part in probing. The record tells the proxy that owner anyway. */
+/* Whether `r` may be a long command, and is its client's only request. Such a request is never the probe,
+ * because other clients would wait for it. The sentinels' record names the new owner anyway. */
 static bool travels_apart(const struct request *r, uint64_t conns_id) {
     const struct client *c = r->client;
     if (c == NULL || c->first != r || r->next || c->overdue || !conns_are_side(conns_id)) return false;
@@ -136,7 +136,7 @@ static struct backend *next_backend(const struct request *r, struct upstream *to
 }
 
 static void resend_aside(struct thread *t, struct retry *retry);
-static void hold(struct thread *t, struct parked *p);
+static void await_primary(struct thread *t, struct parked *p);
 
 static struct parked *parked_new(struct request *r, int db, uint8_t proto, uint64_t conns_id,
                                  struct credentials *as) {
@@ -153,7 +153,7 @@ static void parked_free(struct parked *p) {
     mem_free_sized(p, sizeof(*p));
 }
 
-/* A client that closes its connection is not taken to block while its pop is parked, so it is still there. */
+/* While its pop is parked, a client does not count as blocked, so its disconnect has not closed it yet. */
 static void close_if_departed(const struct parked *p) {
     struct client *c = p->request->client;
     if (p->is_private && p->waits && c && client_has_left(c)) client_close(c, false);
@@ -207,7 +207,8 @@ static void resend(struct thread *t, struct retry *retry) {
         if (p->is_private || p->at[0] || probe_is(clients_of(t), r->place, r->serial))
             retry_after(t, retry, p->tries - 1, resend);
         else
-            hold(t, p); /* its probe has given up; without a new one, a later request could pass it */
+            await_primary(t,
+                          p); /* its probe has given up; without a new one, a later request could pass it */
         return;
     }
     if (b) {
@@ -302,7 +303,7 @@ static bool may_go_across(const struct request *r) {
                               topology_is_deployment(r->client->servers->map)));
 }
 
-/* Nothing of its client is behind it, so it can take another route without changing the order. */
+/* `r` is its client's only request in flight, so another route cannot change the order. */
 static void go_across(struct backend *b, struct request *r) {
     struct client *c = request_whole(r)->client;
     struct buf text = {0};
@@ -337,11 +338,11 @@ static bool lacks_record(const struct servers *s, const struct buf *reply) {
            topology_slots_owned(s->map) == SLOTS_COUNT;
 }
 
-/* It is no probe, because the other keys of its slot are free. */
+/* A request that waits for a lock is never the probe, because the other keys of its slot are free. */
 static bool waits_for_lock(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     const struct request *whole = request_whole(r);
-    if (!b->understands[VERB_SENDER]) return false; /* it does not halt here, so a later one may have run */
+    if (!b->understands[VERB_SENDER]) return false; /* without a halt, later requests may have run */
     if (backend_is_private(b))
         return t->conf->set_timeout_ms == 0 && !t->closing && backend_blocks(b, r) && waits_for_primary(b, r);
     struct buf text = {0};
@@ -442,7 +443,7 @@ static void retry_alone(struct thread *t, struct parked *p) {
 }
 
 /* One request retries as the probe, and the others resume when it has been answered. */
-static void hold(struct thread *t, struct parked *p) {
+static void await_primary(struct thread *t, struct parked *p) {
     struct clients *c = clients_of(t);
     struct request *r = p->request;
     if (travels_apart(r, p->conns_id) || outage_has_extended(r)) {
@@ -469,11 +470,11 @@ static struct parked *park_unsent(const struct client *c, struct request *r, str
     return p;
 }
 
-void redirect_hold(const struct client *c, struct request *r, struct slice text) {
-    hold(c->thread, park_unsent(c, r, text));
+void redirect_park(const struct client *c, struct request *r, struct slice text) {
+    await_primary(c->thread, park_unsent(c, r, text));
 }
 
-void redirect_hold_blocking(const struct client *c, struct request *r, struct slice text) {
+void redirect_park_blocking(const struct client *c, struct request *r, struct slice text) {
     r->flags |= REQUEST_RUNS_ALONE;
     struct parked *p = park_unsent(c, r, text);
     p->is_private = true;
@@ -481,7 +482,7 @@ void redirect_hold_blocking(const struct client *c, struct request *r, struct sl
     retry_alone(c->thread, p);
 }
 
-/* Its client may have lost the private connection, which has kept its later commands waiting. */
+/* The private connection kept the client's later commands waiting. It may be lost, so `r` now runs alone. */
 static bool block_at_next_primary(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     if (!backend_blocks(b, r) || r->client == NULL) return false;
@@ -495,11 +496,12 @@ static bool waits_for_primary(struct backend *b, struct request *r) {
     if (t->closing || !redirect_may_wait(t->members[CREW_SERVERS], r->place)) return false;
     if (b->state == BACKEND_CLOSING) outage_note(request_whole(r)->client);
     if (backend_is_private(b)) return block_at_next_primary(b, r);
-    hold(t, LIST_OWNER(park(b, r, (uint16_t)r->place, NULL), struct parked, retry));
+    await_primary(t, LIST_OWNER(park(b, r, (uint16_t)r->place, NULL), struct parked, retry));
     return true;
 }
 
-/* Its timeout starts anew, as that of a command that waited in its client's input. */
+/* Resends a request whose turn in a detour has come. Its timeout starts again, as if it had just been read.
+ */
 static void resend_aside(struct thread *t, struct retry *retry) {
     struct parked *p = LIST_OWNER(retry, struct parked, retry);
     struct servers *s = t->members[CREW_SERVERS];
@@ -516,7 +518,7 @@ static void resend_aside(struct thread *t, struct retry *retry) {
     const struct upstream *to = p->at[0] ? servers_at(s, p->at) : servers_owner(s, r->place);
     if (to && upstream_is_down(to) && redirect_may_wait(s, r->place)) {
         p->at[0] = '\0';
-        hold(t, p);
+        await_primary(t, p);
     } else {
         resend(t, retry);
     }
@@ -595,7 +597,8 @@ static bool blocks_again(struct backend *b, struct request *r) {
     return waits_for_primary(b, r);
 }
 
-/* A read must not see a later write of its client. Its own reply may be what ends the connection. */
+/* A repeated read must not see a later write of its client. Repeats are limited, because the read's own
+ * reply may be what ends each connection. */
 static bool may_read_again(const struct backend *b, struct request *r) {
     if (backend_is_private(b) || !r->spec || !(r->spec->flags & COMMAND_READONLY)) return false;
     return !(r->flags & REQUEST_PASSING) && !recovery_may_be_passed(r) && ++r->losses < REQUEST_LOSSES_MAX;
@@ -665,5 +668,5 @@ void redirect_send_in(struct clients *c, struct request *r, int db, uint8_t prot
     }
     struct parked *p = parked_new(r, db, proto, conns_id, NULL);
     backend_append_words(&p->text, words, count);
-    hold(c->thread, p);
+    await_primary(c->thread, p);
 }

@@ -21,9 +21,9 @@ bool redirect_explain_crossslot(const struct servers *s, struct buf *reply);
  * not be sent to it wait for that primary, as outage.h says. */
 bool redirect_may_wait(const struct servers *s, uint32_t place);
 /* Parks `r`, a request of `c` with a place, until its shard has a primary. `text`, its bytes, is copied. */
-void redirect_hold(const struct client *c, struct request *r, struct slice text);
+void redirect_park(const struct client *c, struct request *r, struct slice text);
 /* The same for a command that may block. */
-void redirect_hold_blocking(const struct client *c, struct request *r, struct slice text);
+void redirect_park_blocking(const struct client *c, struct request *r, struct slice text);
 
 /* Parks `r`, which `b` has not run, until its turn in its client's detour (detour.h). */
 void redirect_detour(struct backend *b, struct request *r);

@@ -135,7 +135,7 @@ static void part_refuse(struct thread *t, struct request *part, const struct ups
 static void part_hold(const struct client *c, struct request *part, const struct slice *words, int count) {
     struct buf text = {0};
     backend_append_words(&text, words, count);
-    redirect_hold(c, part, buf_slice(&text));
+    redirect_park(c, part, buf_slice(&text));
     buf_deinit(&text);
 }
 

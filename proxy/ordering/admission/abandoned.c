@@ -92,7 +92,8 @@ static bool may_still_write(const struct client *c) {
     return c->wait != WAIT_NONE;
 }
 
-/* A client whose replies pile up has closed only its sending side. Others must not depend on its reading. */
+/* A client whose replies pile up has closed only its sending side. Other clients must not wait until it
+ * reads. */
 static void on_review(struct io_timer *timer) {
     struct abandonment *a = LIST_OWNER(timer, struct abandonment, review);
     const struct client *c = a->client;
@@ -151,7 +152,7 @@ void abandoned_note_keys(struct client *c, const struct command_spec *spec, cons
         abandoned_note_place(c, places_of_key(c, spec, argv[keys->refs[i].pos]));
 }
 
-/* The database matters for pins. */
+/* Notes the slots that the client's unread input writes. SELECT is followed, because pins depend on it. */
 static void note_input(struct client *c) {
     struct resp_parser parser;
     struct resp_command command;
@@ -257,7 +258,7 @@ static uint64_t oldest_in_the_way(struct client *c, uint32_t slot) {
     return found;
 }
 
-/* The pauses grow only while the line stands still. */
+/* The pause between polls grows only while the client waits for the same reservation. */
 static void poll_for(struct client *c, uint64_t reservation) {
     struct abandonment *a = state_of(c);
     int64_t now_us = io_now_us(c->thread->io);

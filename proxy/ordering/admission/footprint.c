@@ -26,7 +26,7 @@ static bool reaches_other_shards(const struct client *c) {
     return topology_is_deployment(c->servers->map) && topology_shards(c->servers->map) > 1;
 }
 
-/* One shard needs it too, because a failover keeps only the order of each slot. */
+/* Whether messages wait for earlier writes. With one shard, only a failover could reorder them. */
 static bool orders_messages(const struct client *c) {
     const struct topology *map = c->servers->map;
     return subscriptions_are_ordered(c->servers) && (map->shard_count != 1 || map->shards[0].replica_count);
@@ -108,7 +108,7 @@ static uint64_t linked_effect(const struct command_spec *spec, const struct slic
     return spec->id == CMD_TS_INFO ? EFFECT(LINKED_READ) : 0;
 }
 
-/* Samples stay pipelined, also with other commands for the latest sample's series. */
+/* Commands that add samples stay pipelined, and so do other commands for the series of the latest sample. */
 static void add_series(struct footprint *f, struct client *c, const struct command_spec *spec,
                        const struct slice *argv, int argc) {
     if (spec->across->unnamed == UNNAMED_LINKED && reaches_other_shards(c))
@@ -123,15 +123,15 @@ static void add_series(struct footprint *f, struct client *c, const struct comma
 
 /* --- databases --- */
 
-/* Such a command is only ever resent as it is, and in the database of its first connection. */
+/* A command with one key is never split or rerouted, so it stays in the database of its first connection. */
 static bool uses_one_key(const struct command_spec *spec, int argc) {
     if (spec->across->database_at || spec->across->has_patterns || command_follows_links(spec)) return false;
     if (spec->route == ROUTE_SPLIT) return argc == 2;
     return spec->route == ROUTE_ONE_SLOT && command_key_single(spec) > 0 && !(spec->acl & ACL_PUBSUB);
 }
 
-/* With one shard or strict-order, a pipeline keeps its exact order. The other features look at client.db
- * again later. */
+/* Whether requests for several databases may be in flight at once. Not with one shard or strict-order, which
+ * keep the exact order, nor with the features that read client.db again later. */
 static bool may_mix_databases(const struct client *c) {
     return reaches_other_shards(c) && !c->thread->conf->strict_order && !c->tracker && !c->fresh &&
            !c->clients->regional_is_on && !c->transaction;
