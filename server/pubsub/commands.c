@@ -115,11 +115,13 @@ static size_t deliver_or_defer(const struct call *call, bool sharded) {
     return pubsub_count_receivers(call->module, call->argv[1], sharded);
 }
 
-/* Without cluster mode there is no relay, so the proxy takes the message to the next primary. */
+/* The proxy takes the message to the next primary, in its order with the writes that a replica refuses. A
+ * fenced primary keeps the message in its relay, if it has one. */
 static bool refuse_unless_primary(struct call *call) {
     const struct pubsub *ps = call->module;
-    if (likely(!call->keyspace->follows && !call->keyspace->frozen) || bundles_can_relay(ps) ||
-        call->flags & CALL_IN_EXEC || !map_get(&ps->ordered_publishers, pubsub_session_key(call->session)))
+    bool refuses = call->keyspace->follows || (call->keyspace->frozen && !bundles_can_relay(ps));
+    if (likely(!refuses) || call->flags & CALL_IN_EXEC ||
+        !map_get(&ps->ordered_publishers, pubsub_session_key(call->session)))
         return false;
     resp_error(call->reply, "READONLY this server is not the primary");
     return true;

@@ -119,6 +119,28 @@ def test_a_pipeline_keeps_its_order_through_a_handover(sandbox):
     assert [int(next(writes).split(b'"')[-2]) for _ in range(count)] == list(range(count))
 
 
+@pytest.mark.parametrize("options", [(), CLUSTER], ids=["plain", "cluster"])
+@pytest.mark.parametrize("event", ["handover", "crash"])
+def test_the_messages_of_a_pipeline_keep_their_order_through_a_failover(sandbox, event, options):
+    deployment = deploy(sandbox, {"mymaster": 2}, options)
+    deployment.set_down_after(3000)
+    c, listener, successor = deployment.proxy.connect(), deployment.proxy.connect(), deployment.replicas()[0]
+    listener.run("SUBSCRIBE", "news")
+    script = "redis.call('incr', KEYS[1]) redis.call('publish', 'news', ARGV[1])"
+    count, rounds_left = 0, 3
+    while rounds_left:
+        rounds_left -= successor.info("replication")["role"] == "master"
+        for n in range(count, count + 60):
+            c.send(*(("EVAL", script, 1, HERE[n % 7], n) if n % 3 else ("PUBLISH", "news", n)))
+        if count == 0:
+            (deployment.request_handover if event == "handover" else deployment.primary().kill)()
+        assert {c.read() for _ in range(60)} <= {None, 0, 1}
+        count += 60
+    c.run("PUBLISH", "news", "end")
+    heard = [int(text) for text in iter(lambda: listener.read()[2], b"end")]
+    assert heard == sorted(set(heard)) and heard[-60:] == list(range(count - 60, count))
+
+
 def test_a_read_follows_the_unsent_write_before_it_to_the_successor(sandbox):
     """Other clients fill the connection to the paused primary, so the pipeline behind them is never sent there."""
     deployment = deploy(sandbox, {"mymaster": 2}, proxy_options=("--threads", 1))

@@ -26,10 +26,8 @@ static bool reaches_other_shards(const struct client *c) {
     return topology_is_deployment(c->servers->map) && topology_shards(c->servers->map) > 1;
 }
 
-/* Whether messages wait for earlier writes. With one shard, only a failover could reorder them. */
 static bool orders_messages(const struct client *c) {
-    const struct topology *map = c->servers->map;
-    return subscriptions_are_ordered(c->servers) && (map->shard_count != 1 || map->shards[0].replica_count);
+    return subscriptions_are_ordered(c->servers) && c->servers->map->shard_count != 1;
 }
 
 /* --- scripts --- */

@@ -36,9 +36,10 @@ static bool holds_commands(void *owner) {
     return guard_state_holds_commands(g->state);
 }
 
-/* An SPUBLISH would wait in the relay, and a later one that gets MOVED could overtake its postponed reply. */
+/* A message would wait in the relay, and a later request that is redirected could overtake it. */
 static struct exec_verdict hold_command(void *owner, struct call *call) {
-    if (call->spec->id == CMD_SPUBLISH && call->session->flags & SESSION_HALTS_WAITS) return EXEC_HOLD;
+    bool publishes = call->spec->id == CMD_PUBLISH || call->spec->id == CMD_SPUBLISH;
+    if (publishes && call->session->flags & SESSION_HALTS_WAITS) return EXEC_HOLD;
     /* The watches have been handed over, so the successor would not know of this one. */
     if (call->spec->id == CMD_WATCH && call->session->flags & SESSION_PROXY) return EXEC_HOLD;
     return exec_hold_data_access(owner, call);
