@@ -142,8 +142,11 @@ static void on_quit(void *owner, int signo) {
     poll_halt(&p->halt_poll);
 }
 
+static void on_late_signal(int signo) {}
+
 static void on_signal(void *owner, int signo) {
     struct proxy *p = owner;
+    signal(SIGTERM, on_late_signal); /* a repeated one must not kill the process after its loop has ended */
     log_warning(&p->log, "Received %s, shutting down", signo == SIGINT ? "SIGINT" : "SIGTERM");
     passed_on(p, signo);
     if (p->successor == 0) supervisor_stopping(supervisor_of(p));
