@@ -26,8 +26,11 @@ static bool reaches_other_shards(const struct client *c) {
     return topology_is_deployment(c->servers->map) && topology_shards(c->servers->map) > 1;
 }
 
+/* One shard needs this too: a former primary of 0.5.0 relays a PUBLISH, but redirects the script before it.
+ */
 static bool orders_messages(const struct client *c) {
-    return subscriptions_are_ordered(c->servers) && c->servers->map->shard_count != 1;
+    const struct topology *map = c->servers->map;
+    return subscriptions_are_ordered(c->servers) && (map->shard_count != 1 || map->shards[0].replica_count);
 }
 
 /* --- scripts --- */
