@@ -444,7 +444,7 @@ tcl: ## behaviour tests (ARGS="--single unit/type/string")
 	@tests/tcl/run --server $(OUT)/torc-server $(ARGS)
 
 .PHONY: redis-suite
-redis-suite: ## Redis's own Tcl tests (SUITE=<a checkout of Redis 7.2> ARGS=unit/expire)
+redis-suite: ## Redis's or Valkey's Tcl tests (SUITE=<a checkout> ARGS=unit/expire)
 	@deps/install build test
 	@$(SUBMAKE) -s -j$(CORES) BUILD=$(BUILD) programs
 	@tests/redis_suite/run --suite "$(SUITE)" --build $(OUT) $(ARGS)

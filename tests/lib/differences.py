@@ -1,8 +1,9 @@
 """Compares the failures of a Tcl run with the declared differences.
 
-A declaration is a line of four fields between tabs: its kind (`proxy` or `suite`), the reason, the unit, and the test's name as
-a pattern in which only * is special. A reason that begins with `Sometimes:` marks a test that does not fail in every run. One
-that begins with `Left out:` marks a test that is not run; its name is given in full, or as `/` and a regular expression."""
+A declaration is a line of four fields between tabs: the runs that it is for, with commas between them (`proxy`, `suite`, `redis8`,
+`valkey`), the reason, the unit, and the test's name. The last two are patterns in which only * is special. The reason `"` repeats that of
+the line above. A reason that begins with `Sometimes:` marks a test that does not fail in every run. One that begins with `Left out:`
+marks a test that is not run; its name is given in full, or as `/` and a regular expression, or as * for the whole unit."""
 
 import collections
 import fnmatch
@@ -14,16 +15,17 @@ Declared = collections.namedtuple("Declared", "reason unit pattern")
 
 def declared_read(path, kind, units):
     """The declarations of this kind about these units."""
-    lines = []
+    lines, reason = [], ""
     with open(path, encoding="utf-8") as f:
         for number, line in enumerate(f, 1):
             fields = line.rstrip("\n").split("\t")
-            if fields[0] != kind:
+            if len(fields) == 4 and fields[1] != '"':
+                reason = fields[1]
+            if line.startswith("#") or kind not in fields[0].split(","):
                 continue
             if len(fields) != 4 or not all(fields):
                 sys.exit("%s:%d: expected four fields: %s, reason, unit, test" % (path, number, kind))
-            if fields[2] in units:
-                lines.append(Declared(*fields[1:]))
+            lines += [Declared(reason, unit, fields[3]) for unit in units if matches(unit, fields[2])]
     return lines
 
 
