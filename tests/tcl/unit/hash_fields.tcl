@@ -184,13 +184,10 @@ start_server {tags {hash torc}} {
             {hexpire h -1 FIELDS 1 a}                {-ERR invalid expire time, must be >= 0}
             {hexpire h 99999999999 FIELDS 1 a}       {-ERR invalid expire time in 'hexpire' command}
             {hpexpireat h 70368744177664 FIELDS 1 a} {-ERR invalid expire time in 'hpexpireat' command}
-            {hpexpire h 1 FIELD 1 a}                 $::no_fields
-            {hpexpire h 1 NX XX FIELDS 1 a}          $::no_fields
             {hexpiretime h FIELD 1 a}                $::no_fields
             {hexpireat h 1 FIELDS 0 a}               {-ERR Parameter `numFields` should be greater than 0}
             {hpttl h FIELDS 0 a}                     {-ERR Number of fields must be a positive integer}
             {hpersist h FIELDS x a}                  {-ERR Number of fields must be a positive integer}
-            {hexpire h 1 FIELDS 2 a}                 $::no_match
             {hpexpiretime h FIELDS 1 a b}            $::no_match
             {hexpire h 1 FIELDS 1}                   {-ERR wrong number of arguments for 'hexpire' command}
             {hpexpiretime nothing FIELDS 2 a b}      {-2 -2}

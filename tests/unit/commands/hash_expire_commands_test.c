@@ -95,16 +95,17 @@ static void test_errors(void **state) {
         expect_reply(&f, "-ERR invalid expire time, must be >= 0\n", "%s h -1 FIELDS 1 a", c);
         expect_reply(&f, "-ERR invalid expire time, must be >= 0\n", "%s no -9223372036854775808 FIELDS 1 a",
                      c);
-        expect_reply(&f, position, "%s h 1 FIELD 1 a", c);
-        expect_reply(&f, position, "%s h 1 NX XX FIELDS 1 a", c);
-        expect_reply(&f, position, "%s h 1 NX 1 FIELDS a", c);
+        expect_reply(&f, "-ERR unknown argument: FIELD\n", "%s h 1 FIELD 1 a", c);
+        expect_reply(&f, "-ERR Multiple condition flags specified\n", "%s h 1 NX XX FIELDS 1 a", c);
+        expect_reply(&f, "-ERR unknown argument: 1\n", "%s h 1 NX 1 FIELDS a", c);
         expect_reply(&f, positive, "%s h 1 FIELDS 0 a", c);
         expect_reply(&f, positive, "%s h 1 FIELDS -1 a", c);
         expect_reply(&f, positive, "%s h 1 NX FIELDS x a", c);
-        expect_reply(&f, match, "%s h 1 FIELDS 2 a", c);
-        expect_reply(&f, match, "%s h 1 FIELDS 1 a b", c);
-        expect_reply(&f, match, "%s h 1 NX FIELDS 1", c);
-        expect_reply(&f, match, "%s no 1 FIELDS 9223372036854775807 a", c);
+        expect_reply(&f, "-ERR wrong number of arguments\n", "%s h 1 FIELDS 2 a", c);
+        expect_reply(&f, "-ERR unknown argument: b\n", "%s h 1 FIELDS 1 a b", c);
+        expect_reply(&f, "-ERR FIELDS requires at least numfields and one field argument\n",
+                     "%s h 1 NX FIELDS 1", c);
+        expect_reply(&f, positive, "%s no 1 FIELDS 9223372036854775807 a", c);
     }
     for (int i = 0; i < 5; i++) {
         const char *c = asks[i];

@@ -4,9 +4,8 @@
  *      HEXPIRE with XX and GT or LT         Valkey
  *      HSETEX with NX or XX for the key     Valkey
  *
- * Errors have the words and the order of the Redis that introduced the command: 7.4 for HEXPIRE, 8 for the
- * rest. Valkey checks less than that and propagates what it has let pass, so a replayed command may repeat an
- * option, or have another word in the place of FIELDS. */
+ * Errors have the words and the order of Redis 8.8. Valkey checks less than that and propagates what it has
+ * let pass, so a replayed command may repeat an option, or have another word in the place of FIELDS. */
 #include "server/types/hash/commands/hash_arguments.h"
 #include "server/commands/support/copied.h"
 #include "server/value/entry.h"
@@ -16,8 +15,9 @@ static bool fail_unknown(struct call *call, struct slice word) {
     return false;
 }
 
-#define ERR_NO_FIELDS "ERR Mandatory argument FIELDS is missing or not at the right position"
-#define ERR_MISMATCH  "ERR The `numfields` parameter must match the number of arguments"
+#define ERR_NO_FIELDS      "ERR Mandatory argument FIELDS is missing or not at the right position"
+#define ERR_MISSING_FIELDS "ERR missing FIELDS argument"
+#define ERR_MISMATCH       "ERR The `numfields` parameter must match the number of arguments"
 
 bool hash_parse_fields(struct call *call, struct hash_fields *out) {
     if (!slice_is(call->argv[2], "fields") && !call_is_copied(call)) return call_fail(call, ERR_NO_FIELDS);
@@ -37,46 +37,44 @@ static unsigned condition_of(struct slice word, unsigned allowed) {
     return 0;
 }
 
-/* --- HEXPIRE --- */
-
-/* Takes the conditions from argv[*at] on, as long as they go together. */
-static void take_conditions(const struct call *call, int *at, struct hash_request *out) {
-    for (; *at < call->argc; ++*at) {
-        unsigned one = condition_of(call->argv[*at], HASH_NX | HASH_XX | HASH_GT | HASH_LT);
-        unsigned all = out->conditions | one;
-        if (!one || ((all & HASH_NX) && all != HASH_NX) || ((all & HASH_GT) && (all & HASH_LT))) return;
-        out->conditions = all;
-        out->condition_arg = *at;
-    }
+/* Reads the list after the word FIELDS at argv[*at], and moves *at to its end. Each field has `width`
+ * arguments. */
+static bool read_list(struct call *call, int *at, int width, const char *bad_count, struct hash_fields *out) {
+    int64_t count;
+    if (out->count) return call_fail(call, "ERR FIELDS keyword specified multiple times");
+    if (++*at == call->argc) return call_fail_arity(call);
+    if (!call_int64_range(call, *at, 1, INT32_MAX, &count, bad_count)) return false;
+    if (*at + count * width >= call->argc) return call_fail(call, "ERR wrong number of arguments");
+    *out = (struct hash_fields){call->argv + *at + 1, (size_t)count};
+    *at += (int)count * width;
+    return true;
 }
+
+/* --- HEXPIRE --- */
 
 bool hash_parse_hexpire(struct call *call, enum expiry_word unit, struct hash_request *out) {
     *out = (struct hash_request){.expiry = unit};
     if (!expiry_field_deadline(call, (struct expiry){unit, 2}, &out->deadline_ms)) return false;
-    int at = 3;
-    take_conditions(call, &at, out);
-    if (at + 1 >= call->argc || !slice_is(call->argv[at], "fields")) return call_fail(call, ERR_NO_FIELDS);
-    int64_t count;
-    if (!call_int64_range(call, at + 1, 1, INT64_MAX, &count,
-                          "ERR Parameter `numFields` should be greater than 0"))
-        return false;
-    if (count > call->argc - at - 2) return call_fail(call, ERR_MISMATCH);
-    out->fields = (struct hash_fields){call->argv + at + 2, (size_t)count};
-    at += 2 + (int)count;
-    take_conditions(call, &at, out);
-    return at == call->argc || call_fail(call, ERR_MISMATCH);
+    for (int at = 3; at < call->argc; at++) {
+        if (slice_is(call->argv[at], "fields")) {
+            if (out->fields.count == 0 && at + 2 >= call->argc)
+                return call_fail(call, "ERR FIELDS requires at least numfields and one field argument");
+            if (!read_list(call, &at, 1, "ERR Parameter `numFields` should be greater than 0", &out->fields))
+                return false;
+            continue;
+        }
+        unsigned condition = condition_of(call->argv[at], HASH_NX | HASH_XX | HASH_GT | HASH_LT);
+        if (condition == 0) return fail_unknown(call, call->argv[at]);
+        out->conditions |= condition;
+        out->condition_arg = at;
+    }
+    if (out->fields.count == 0) return call_fail(call, ERR_MISSING_FIELDS);
+    unsigned all = out->conditions;
+    bool conflict = ((all & HASH_NX) && all != HASH_NX) || ((all & HASH_GT) && (all & HASH_LT));
+    return !conflict || call_fail(call, "ERR Multiple condition flags specified");
 }
 
 /* --- HGETEX and HSETEX --- */
-
-/* Reads the list whose count is argv[at]. Each field has `width` arguments. */
-static bool read_list(struct call *call, int at, int width, struct hash_fields *out) {
-    int64_t count;
-    if (at == call->argc) return call_fail_arity(call);
-    if (!call_int64_range(call, at, 1, INT32_MAX, &count, "ERR invalid number of fields")) return false;
-    *out = (struct hash_fields){call->argv + at + 1, (size_t)count};
-    return at + count * width < call->argc || call_fail(call, "ERR wrong number of arguments");
-}
 
 static bool take_expiry(struct call *call, int *at, enum expiry_word word, bool sets,
                         struct hash_request *out) {
@@ -105,10 +103,8 @@ static bool parse_with_expiry(struct call *call, bool sets, struct hash_request 
     for (int at = 2; at < call->argc; at++) {
         struct slice word = call->argv[at];
         if (slice_is(word, "fields")) {
-            int width = sets ? 2 : 1;
-            if (out->fields.count) return call_fail(call, "ERR FIELDS keyword specified multiple times");
-            if (!read_list(call, ++at, width, &out->fields)) return false;
-            at += (int)out->fields.count * width;
+            if (!read_list(call, &at, sets ? 2 : 1, "ERR invalid number of fields", &out->fields))
+                return false;
             continue;
         }
         enum expiry_word expiry = expiry_word_of(word, sets ? EXPIRY_KEEP : EXPIRY_PERSIST);
@@ -118,7 +114,7 @@ static bool parse_with_expiry(struct call *call, bool sets, struct hash_request 
                                            : fail_unknown(call, word);
         if (!taken) return false;
     }
-    return out->fields.count || call_fail(call, "ERR missing FIELDS argument");
+    return out->fields.count || call_fail(call, ERR_MISSING_FIELDS);
 }
 
 bool hash_parse_hgetex(struct call *call, struct hash_request *out) {
