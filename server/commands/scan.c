@@ -38,9 +38,10 @@ static void find(void *arg, void *item) {
     f->entries[f->count++] = item;
 }
 
-static bool wanted(const struct scan_options *options, const struct entry *e, int64_t now_ms) {
+static bool wanted(const struct call *call, const struct scan_options *options, const struct entry *e) {
     if (options->type.ptr && !slice_is(options->type, value_type_name(e))) return false;
-    return !value_has_expired(e, now_ms) && scan_matches(options, entry_key(e));
+    if (value_has_expired(e, call->now_ms) && call->keyspace->expire_on_access) return false;
+    return scan_matches(options, entry_key(e));
 }
 
 static void find_if_blessed(void *found, void *item) {
@@ -81,7 +82,7 @@ void scan_answer_keys(struct call *call, const struct scan_options *options, str
     size_t matches = 0;
     for (size_t i = 0; i < found->count; i++) {
         struct entry *e = found->entries[i];
-        if (!wanted(options, e, call->now_ms)) continue;
+        if (!wanted(call, options, e)) continue;
         found->entries[i] = found->entries[matches];
         found->entries[matches++] = e;
     }
@@ -115,6 +116,7 @@ struct keys_task {
     uint64_t pins_serial;
     uint64_t cursor;
     bool pinned, all;
+    bool shows_expired; /* to the source of an import */
     int64_t now_ms;
     size_t count;
     struct scan_found batch; /* the entries of one slice */
@@ -152,7 +154,7 @@ static void keys_begin_walk(struct keys_task *k, const struct database *db) {
     k->tables = db->tables;
     k->table_count = db->table_count;
     k->cursor = k->count = k->table = 0;
-    k->now_ms = ks->now_ms;
+    k->now_ms = k->shows_expired ? 0 : ks->now_ms;
     k->pins_serial = ks->pins_serial;
     if (ks->slots_hidden) memcpy(k->hidden.bits, ks->slots_hidden, sizeof(k->hidden.bits));
     map_init(&k->changed, ks->watched.seed);
@@ -288,6 +290,7 @@ static void cmd_keys(struct call *call) {
     struct keys_task *k = mem_zalloc(sizeof(*k));
     k->task = (struct task){.session = call->session, .step = keys_step, .cancel = keys_cancel};
     k->all = slice_eq(pattern, SLICE("*"));
+    k->shows_expired = !call->keyspace->expire_on_access;
     k->pattern = (struct slice){mem_strndup(pattern.ptr, pattern.len), pattern.len};
     keys_begin_walk(k, call->db);
 

@@ -300,8 +300,9 @@ const struct entry *key_read_name(struct call *call, struct database *db, struct
 
 bool key_met_due(struct call *call, const struct entry *entry) {
     struct keyspace *ks = call->keyspace;
+    if (!ks->expire_on_access) return false;
     if (!entry_due(entry, call->now_ms)) return value_has_expired(entry, call->now_ms);
-    if (ks->expire_on_access && keyspace_deletes_expired(ks) && !entry_is_in_use(entry) &&
+    if (keyspace_deletes_expired(ks) && !entry_is_in_use(entry) &&
         !keyspace_spares_key(ks, call->db->number, entry_key(entry))) {
         uint64_t hash = hash_slice(&ks->secret, entry_key(entry));
         key_expire(ks, call->db, database_find(call->db, entry_key(entry), hash), hash);

@@ -95,6 +95,8 @@ start_server {tags {clients torc external:skip} overrides {repl-diskless-sync-de
         $source pexpireat counter 1
         assert_equal {} [r get counter]
         assert_equal 2 [$source incr counter]
+        assert_equal {{} {0 {}} {}} [list [r keys counter] [r scan 0 count 1000] [r randomkey]]
+        assert_equal {counter {0 counter} counter} [list [$source keys counter] [$source scan 0 count 1000] [$source randomkey]]
         assert_equal 1 [r dbsize]
         $source persist counter
         assert_equal 2 [r get counter]
