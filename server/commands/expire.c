@@ -4,6 +4,7 @@
  * the deadline had passed already. */
 #include "commands/command_ids.h"
 #include "common/base/num.h"
+#include "server/commands/support/journal.h"
 #include "server/keyspace/feed.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/ttl_history.h"
@@ -77,11 +78,7 @@ static void expire_generic(struct call *call, int64_t base_ms, int64_t unit_ms) 
     }
 
     if (when <= call->now_ms && call->keyspace->expire_on_access) {
-        struct slice del[2] = {call->keyspace->conf.lazyfree_lazy_expire ? SLICE("UNLINK") : SLICE("DEL"),
-                               ref.name};
-        key_delete(call, &ref);
-        unit_journal(call, del, 2);
-        key_changed(call, &ref, NOTIFY_GENERIC, "del");
+        delete_past_deadline(call, &ref, call->keyspace->conf.lazyfree_lazy_expire);
     } else {
         key_change_deadline(call, &ref, when);
         journal_deadline(call, when);

@@ -1,5 +1,6 @@
 /* OBJECT: how a value is kept, and when it was used. Asking does not count as a use. */
 #include "commands/command_ids.h"
+#include "common/base/version.h"
 #include "server/commands/support/help.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/request/keys.h"
@@ -21,15 +22,15 @@ static void cmd_object_encoding(struct call *call) {
     if (e) resp_bulk_cstr(call->reply, value_encoding_name(e));
 }
 
-/* Nothing is shared here: every value has one owner. Clients that ask expect that small integers are, though,
- * and Redis answers for those with a number that stands for no count. */
+/* Nothing is shared here: every value has one owner. Older versions of Redis share small integers, though,
+ * and answer for those with a number that stands for no count. */
 static void cmd_object_refcount(struct call *call) {
     const struct entry *e = object_of(call);
     if (e == NULL) return;
     const struct keyspace_conf *conf = &call->keyspace->conf;
     bool alone = conf->maxmemory && conf->maxmemory_policy & (EVICT_LRU | EVICT_LFU | EVICT_MRU);
     bool small = entry_encoding(e) == ENC_INT && (uint64_t)string_stored_int(e) < 10000;
-    resp_int(call->reply, small && !alone ? INT32_MAX : 1);
+    resp_int(call->reply, small && !alone && !version_announces_at_least(8, 8) ? INT32_MAX : 1);
 }
 
 static void cmd_object_idletime(struct call *call) {

@@ -101,7 +101,7 @@ static bool pattern_stays(struct call *call, struct slice pattern, const char *o
     if (pins_slot_of_start(call->db->pins, call->db->number, start) == database_slot(call->db, call->argv[1]))
         return true;
     resp_errorf(call->reply,
-                "ERR %s option of SORT denied in cluster mode when keys formed by the pattern may be in "
+                "ERR %s option of SORT denied in Cluster mode when keys formed by the pattern may be in "
                 "different slots.",
                 option);
     return false;

@@ -1,6 +1,7 @@
 /* The commands DUMP and RESTORE. Their payload is that of server/value/rdb_dump.h. */
 #include "commands/command_ids.h"
 #include "common/base/num.h"
+#include "server/commands/support/journal.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/sliced.h"
@@ -93,11 +94,10 @@ static bool restore_deadline(struct call *call, struct restore *r) {
     return !bad;
 }
 
-/* Redis 8 replicates HIMPORT SET, and the keys of an imported slot, as payloads whose checksum is zero. */
-static bool is_replayed_without_checksum(const struct call *call) {
+/* Zero stands for no checksum. Redis 8 replicates HIMPORT SET, and the keys of an imported slot, that way. */
+static bool lacks_checksum(struct slice payload) {
     static const char zero[sizeof(uint64_t)];
-    struct slice payload = call->argv[3];
-    return (call->flags & CALL_REPLAYED) && payload.len >= RDB_FOOTER_LEN &&
+    return payload.len >= RDB_FOOTER_LEN &&
            memcmp(payload.ptr + payload.len - sizeof(zero), zero, sizeof(zero)) == 0;
 }
 
@@ -109,7 +109,7 @@ static struct entry *restore_value(struct call *call) {
     struct entry *e = NULL;
     char reason[DUMP_REASON_CHARS];
     p->stats.payloads_checked++;
-    bool unchecked = p->checksum_skipped || is_replayed_without_checksum(call);
+    bool unchecked = p->checksum_skipped || lacks_checksum(call->argv[3]);
     switch (dump_read(call->argv[3], call->argv[1], &rules, unchecked, &e, reason)) {
     case DUMP_OK: return e;
     case DUMP_REFUSED: resp_error(call->reply, ERR_REFUSED); return NULL;
@@ -119,18 +119,6 @@ static struct entry *restore_value(struct call *call) {
     if (p->log) log_warning(p->log, "A payload that came by RESTORE is refused: %s", reason);
     resp_error(call->reply, ERR_DAMAGED);
     return NULL;
-}
-
-/* The deadline has passed: nothing is stored, and what was there goes. */
-static void restore_nothing(struct call *call, struct key_ref *ref) {
-    if (key_entry(ref)) {
-        struct slice del[2] = {call->keyspace->conf.lazyfree_lazy_server_del ? SLICE("UNLINK") : SLICE("DEL"),
-                               ref->name};
-        key_delete(call, ref);
-        unit_journal(call, del, 2);
-        key_changed(call, ref, NOTIFY_GENERIC, "del");
-    }
-    resp_ok(call->reply);
 }
 
 static void journal_payload(struct call *call, const struct restore *r, struct slice payload) {
@@ -173,7 +161,7 @@ static void journal_restore(struct call *call, const struct restore *r, const st
         journal_as_commands(call, e);
         return;
     }
-    if (dump_version(call->argv[3]) <= RDB_VERSION_SETS) {
+    if (dump_version(call->argv[3]) <= RDB_VERSION_SETS && !lacks_checksum(call->argv[3])) {
         if (r->ttl && !r->absolute) journal_payload(call, r, call->argv[3]);
         return;
     }
@@ -228,7 +216,9 @@ static void cmd_restore(struct call *call) {
     if (e == NULL) return;
     if (r.ttl && r.ttl <= call->now_ms && call->keyspace->expire_on_access) {
         key_free_detached(call->keyspace, e);
-        restore_nothing(call, &ref);
+        delete_past_deadline(call, &ref, call->keyspace->conf.lazyfree_lazy_server_del);
+        call->keyspace->stats.expired_keys++;
+        resp_ok(call->reply);
         return;
     }
 

@@ -79,7 +79,7 @@ bool dialect_compares(enum dialect dialect, const struct command_spec *spec) {
     if (is_one_of(spec->id, supporting, sizeof supporting / sizeof *supporting)) return true;
     if (strcmp(spec->docs->group, "cluster") == 0) return false; /* cluster mode is off here */
     if (spec->feature_level) return dialect == REDIS_8;
-    if (spec->id == CMD_BITCOUNT) return dialect == VALKEY;
+    if (spec->id == CMD_BITCOUNT || spec->id == CMD_BITPOS) return true;
     for (size_t i = 0; i < NEWER_WORDS; i++)
         if (newer_words[i].command == spec->id && (newer_words[i].dialects & dialect)) return true;
     return strverscmp(spec->docs->since, "7.4.0") >= 0;
@@ -138,6 +138,15 @@ static bool redisbloom_shares(const struct command_spec *spec, const struct args
            memmem(a->argv[1].ptr, a->argv[1].len, group, strlen(group));
 }
 
+/* Whether the arguments from `first` on are a valid [start [end [BIT | BYTE]]]. */
+static bool is_bit_range(const struct args *a, int first) {
+    int64_t index;
+    for (int i = first; i < a->argc && i < first + 2; i++)
+        if (!num_parse_int64(a->argv[i].ptr, a->argv[i].len, &index)) return false;
+    if (a->argc != first + 3) return a->argc < first + 3;
+    return slice_is(a->argv[first + 2], "bit") || slice_is(a->argv[first + 2], "byte");
+}
+
 bool dialect_shares(enum dialect dialect, const struct command_spec *spec, const struct args *a) {
     if (dialect == DIALECT_NONE) return true;
     for (size_t i = 0; i < NEWER_WORDS; i++) {
@@ -147,6 +156,9 @@ bool dialect_shares(enum dialect dialect, const struct command_spec *spec, const
             if (count_word(a, *word)) return false;
     }
     if (spec->id == CMD_BITCOUNT && a->argc == 3) return dialect == VALKEY;
+    /* Redis 7 looks at the key before the range; declared as bitcount-order and bitpos-order. */
+    if (!dialect_is_newer(dialect) && (spec->id == CMD_BITCOUNT || spec->id == CMD_BITPOS))
+        return is_bit_range(a, spec->id == CMD_BITCOUNT ? 2 : 3);
     /* Redis 7.2 leaves out WRONGPASS when earlier replies of a pipeline wait to be sent. */
     if (dialect == DIALECT_REDIS_72 && (spec->id == CMD_AUTH || spec->id == CMD_HELLO))
         return !count_word(a, "nobody");

@@ -1,6 +1,14 @@
 /* See journal.h. */
 #include "server/commands/support/journal.h"
+#include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/unit.h"
+
+void delete_past_deadline(struct call *call, struct key_ref *ref, bool lazy) {
+    if (key_entry(ref) == NULL) return;
+    key_delete(call, ref);
+    key_changed(call, ref, NOTIFY_GENERIC, "del");
+    unit_journal(call, (struct slice[]){lazy ? SLICE("UNLINK") : SLICE("DEL"), ref->name}, 2);
+}
 
 static void flush(struct journal_elements *j) {
     struct slice *record = (void *)j->words.ptr;

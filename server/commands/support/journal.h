@@ -11,6 +11,11 @@ static inline struct slice journal_name(const struct call *call) {
     return slice_is(call->argv[0], call->spec->name) ? call->argv[0] : slice_of(call->spec->name);
 }
 
+/* Deletes a key, if it exists, to which a command gave a deadline in the past. The journal gets UNLINK if
+ * `lazy`, else DEL. */
+struct key_ref;
+void delete_past_deadline(struct call *call, struct key_ref *ref, bool lazy);
+
 /* Elements that are told one by one, as records NAME key element …, each of up to so many. Without a journal
  * nothing is done. */
 #define JOURNAL_ELEMENTS_MAX 1024

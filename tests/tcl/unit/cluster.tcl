@@ -154,7 +154,7 @@ start_server {overrides {cluster-enabled yes save ""} tags {cluster torc externa
         foreach option {by get} {
             set shown [string toupper $option]
             foreach pattern {w* w_*->f foo{*}} {
-                assert_error "ERR $shown option of SORT denied in cluster mode*" { r sort hello $option $pattern }
+                assert_error "ERR $shown option of SORT denied in Cluster mode*" { r sort hello $option $pattern }
             }
         }
         r mset "w{hello}1" 3 "w{hello}2" 2 "w{hello}3" 1

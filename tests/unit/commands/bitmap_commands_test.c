@@ -60,7 +60,7 @@ static void test_far_bits(void **state) {
 
 static void test_count(void **state) {
     expect_reply(&f, ":0\n", "BITCOUNT none");
-    expect_reply(&f, ":0\n", "BITCOUNT none x y z");
+    expect_reply(&f, NOT_INT, "BITCOUNT none x y z");
     fixture_run(&f, "SET s foobar");
     expect_reply(&f, ":26\n", "BITCOUNT s");
     expect_reply(&f, ":4\n", "BITCOUNT s 0 0");
@@ -68,7 +68,7 @@ static void test_count(void **state) {
     expect_reply(&f, ":17\n", "BITCOUNT s 5 30 BIT");
     expect_reply(&f, ":26\n", "BITCOUNT s -9223372036854775808 9223372036854775807 BIT");
     expect_reply(&f, ":4\n", "BITCOUNT s -200 -100");
-    expect_reply(&f, ":0\n", "BITCOUNT s -100 -200 foo");
+    expect_reply(&f, ":0\n", "BITCOUNT s -100 -200");
     expect_reply(&f, ":0\n", "BITCOUNT s 6 7");
     expect_reply(&f, ":22\n", "BITCOUNT s 1");
     expect_reply(&f, SYNTAX, "BITCOUNT s 0 0 foo");

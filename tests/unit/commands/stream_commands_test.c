@@ -392,9 +392,10 @@ static void test_read(void **state) {
 
 static void test_read_errors(void **state) {
     fill(1);
-    expect_reply(
-        &f, "-ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be specified.\n",
-        "XREAD STREAMS s t 0");
+    expect_reply(&f,
+                 "-ERR Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be "
+                 "specified.\n",
+                 "XREAD STREAMS s t 0");
     expect_reply(
         &f,
         "-ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified.\n",

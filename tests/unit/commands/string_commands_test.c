@@ -67,11 +67,11 @@ static void test_set_expiring(void **state) {
     expect_told("set k", 1, "SET k x XX");
     expect_reply(&f, "+OK\n", "set k v pxat 1700000020000"); /* as it was sent */
     expect_told("set k, expire k", 1, "set k v pxat 1700000020000");
-    /* A deadline that has passed is one all the same: the next look finds nothing. */
+    /* A deadline that has passed deletes the key at once. */
     expect_reply(&f, "+OK\n", "SET k v PXAT 1");
-    expect_told("set k, expire k", 1, "SET k v PXAT 1");
-    expect_reply(&f, "$-1\n", "GET k");
-    assert_string_equal(fixture_journal(&f), "DEL k");
+    expect_told("del k", 1, "DEL k");
+    expect_reply(&f, "+OK\n", "SET k v PXAT 1");
+    expect_told("", 0, "");
 }
 
 static void test_set_refused(void **state) {
@@ -190,10 +190,6 @@ static void test_encodings(void **state) {
     fixture_run(&f, "APPEND new 5");
     expect_reply(&f, "$3\nint\n", "OBJECT ENCODING new");
     fixture_run(&f, "SET k 9999");
-    expect_reply(&f, ":2147483647\n", "OBJECT REFCOUNT k");
-    fixture_run(&f, "INCR k");
-    expect_reply(&f, ":1\n", "OBJECT REFCOUNT k");
-    fixture_run(&f, "SET k -1");
     expect_reply(&f, ":1\n", "OBJECT REFCOUNT k");
 }
 

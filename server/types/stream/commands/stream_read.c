@@ -14,6 +14,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/base/version.h"
 #include "server/commands/support/helpers.h"
 #include "server/keyspace/request/block.h"
 #include "server/types/stream/commands/stream_common.h"
@@ -45,11 +46,13 @@ struct read_request {
 };
 
 static const char *unbalanced(const struct read_request *r) {
-    return r->grouped
-               ? "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be "
-                 "specified."
-               : "ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be "
-                 "specified.";
+    if (r->grouped)
+        return "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be "
+               "specified.";
+    return version_announces_at_least(8, 8) ? "ERR Unbalanced 'xread' list of streams: for each stream key "
+                                              "an ID, '+', or '$' must be specified."
+                                            : "ERR Unbalanced 'xread' list of streams: for each stream key "
+                                              "an ID or '$' must be specified.";
 }
 
 static bool parse_count(struct call *call, struct read_request *r, int arg) {
@@ -373,7 +376,6 @@ static bool give_next(const struct group_read *g, struct read_request *r, struct
     }
     if (any_new && has_room) give_new(g, r, &range, a);
     answer_end_stream(a);
-    key_changed_more(call, a->count - 1);
     stream_group_changed(call, g->ref, NULL);
     stream_wake_claimers(call, g->ref, g->group);
     bool any_pending = claimed.count || !r->noack;

@@ -78,12 +78,6 @@ static bool bit_range(int64_t *first, int64_t *last, size_t len, bool in_bits) {
 }
 
 static void cmd_bitcount(struct call *call) {
-    const struct entry *e;
-    if (!key_read_typed(call, 1, VALUE_STRING, &e)) return;
-    if (e == NULL) { /* before the arguments are looked at, as Redis 7 does it */
-        resp_int(call->reply, 0);
-        return;
-    }
     int64_t first = 0, last = -1;
     bool in_bits = false;
     if (call->argc > 5) {
@@ -92,9 +86,15 @@ static void cmd_bitcount(struct call *call) {
     }
     if (call->argc > 2 && !call_int64(call, 2, &first)) return;
     if (call->argc > 3 && !call_int64(call, 3, &last)) return;
-    bool backwards = first < 0 && last < 0 && first > last; /* also where both lie before the beginning */
-    if (!backwards && call->argc == 5 && !parse_unit(call, 4, &in_bits)) return;
+    if (call->argc > 4 && !parse_unit(call, 4, &in_bits)) return;
+    const struct entry *e;
+    if (!key_read_typed(call, 1, VALUE_STRING, &e)) return;
+    if (e == NULL) {
+        resp_int(call->reply, 0);
+        return;
+    }
 
+    bool backwards = first < 0 && last < 0 && first > last; /* also where both lie before the beginning */
     char scratch[STRING_VIEW_CHARS];
     struct slice value = string_view(e, scratch);
     if (backwards || !bit_range(&first, &last, value.len, in_bits))
@@ -110,12 +110,6 @@ static void cmd_bitpos(struct call *call) {
         resp_error(call->reply, "ERR The bit argument must be 1 or 0.");
         return;
     }
-    const struct entry *e;
-    if (!key_read_typed(call, 1, VALUE_STRING, &e)) return;
-    if (e == NULL) { /* as if zeros followed for ever */
-        resp_int(call->reply, bit ? -1 : 0);
-        return;
-    }
     if (call->argc > 6) {
         resp_error(call->reply, ERR_SYNTAX);
         return;
@@ -125,6 +119,12 @@ static void cmd_bitpos(struct call *call) {
     if (call->argc > 3 && !call_int64(call, 3, &first)) return;
     if (call->argc > 5 && !parse_unit(call, 5, &in_bits)) return;
     if (call->argc > 4 && !call_int64(call, 4, &last)) return;
+    const struct entry *e;
+    if (!key_read_typed(call, 1, VALUE_STRING, &e)) return;
+    if (e == NULL) { /* as if zeros followed for ever */
+        resp_int(call->reply, bit ? -1 : 0);
+        return;
+    }
 
     char scratch[STRING_VIEW_CHARS];
     struct slice value = string_view(e, scratch);

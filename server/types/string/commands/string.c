@@ -14,6 +14,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/base/version.h"
 #include "common/protocol/own_requests.h"
 #include "server/commands/support/expiry_words.h"
 #include "server/commands/support/journal.h"
@@ -129,7 +130,14 @@ static void set_with_options(struct call *call) {
     else if (options.get || !met)
         resp_null(call->reply);
     if (!met) return;
+    if (!options.get) resp_ok(call->reply);
 
+    if (expires && deadline_ms <= call->now_ms && call->keyspace->expire_on_access &&
+        version_announces_at_least(8, 8)) {
+        delete_past_deadline(call, &ref, call->keyspace->conf.lazyfree_lazy_server_del);
+        call->keyspace->stats.expired_keys++;
+        return;
+    }
     if (options.expiry.word == EXPIRY_KEEP && key_entry(&ref)) deadline_ms = entry_deadline(key_entry(&ref));
     put_value(call, &ref, call->argv[2], deadline_ms);
     key_changed(call, &ref, NOTIFY_STRING, "set");
@@ -138,8 +146,6 @@ static void set_with_options(struct call *call) {
         string_journal_set(call, ref.name, call->argv[2], deadline_ms);
     else if (options.get)
         journal_without_get(call);
-
-    if (!options.get) resp_ok(call->reply);
 }
 
 static void cmd_set(struct call *call) {
@@ -244,10 +250,7 @@ static void getex_expire(struct call *call, int64_t deadline_ms) {
     struct key_ref ref;
     key_open(call, 1, &ref);
     if (deadline_ms <= call->now_ms && !(call->flags & CALL_REPLAYED)) {
-        key_delete(call, &ref);
-        key_changed(call, &ref, NOTIFY_GENERIC, "del");
-        bool lazy = call->keyspace->conf.lazyfree_lazy_expire;
-        unit_journal(call, (struct slice[]){lazy ? SLICE("UNLINK") : SLICE("DEL"), ref.name}, 2);
+        delete_past_deadline(call, &ref, call->keyspace->conf.lazyfree_lazy_expire);
         return;
     }
     key_change_deadline(call, &ref, deadline_ms);

@@ -9,6 +9,7 @@
 #include "commands/command_ids.h"
 #include "common/base/num.h"
 #include "server/commands/support/expiry_words.h"
+#include "server/commands/support/journal.h"
 #include "server/commands/support/keywords.h"
 #include "server/types/string/commands/string_common.h"
 #include <float.h>
@@ -103,10 +104,8 @@ static void store(struct call *call, struct key_ref *ref, const struct request *
     int64_t before_ms = e ? entry_deadline(e) : ENTRY_NO_DEADLINE;
     bool keeps_ttl = r->expiry.word == EXPIRY_NONE || (r->only_new_ttl && before_ms != ENTRY_NO_DEADLINE);
     if (!keeps_ttl && r->expiry.arg && r->deadline_ms <= call->now_ms && call->keyspace->expire_on_access) {
-        if (e == NULL) return;
-        key_delete(call, ref);
-        key_changed(call, ref, NOTIFY_GENERIC, "del");
-        unit_journal(call, (struct slice[]){SLICE("DEL"), ref->name}, 2);
+        delete_past_deadline(call, ref, call->keyspace->conf.lazyfree_lazy_expire);
+        call->keyspace->stats.expired_keys++;
         return;
     }
 
