@@ -30,3 +30,24 @@ proc run_block {block options {script undefined}} {
     }
     tailcall $block $options $script
 }
+
+# The harness forms a cluster with commands of the gossip protocol, which Torc lacks. A single server needs none of them.
+rename cluster_setup harness_cluster_setup
+proc cluster_setup {args} {
+    if {[lindex $args [lsearch [info args harness_cluster_setup] node_count]] > 1} {
+        tailcall harness_cluster_setup {*}$args
+    }
+    r cluster addslotsrange 0 16383
+    wait_for_cluster_state ok
+    uplevel 1 [list run_statements [lindex $args end]]
+}
+
+# A test that fails before it turns active expiry on again must not spoil the later ones.
+rename test harness_test
+proc test {name script args} {
+    set failed $::num_failed
+    uplevel 1 [list harness_test $name $script {*}$args]
+    if {$::num_failed > $failed && [regexp -nocase {set-active-expire (1|yes)} $script]} {
+        catch {r debug set-active-expire 1}
+    }
+}
