@@ -16,6 +16,7 @@
 #include "common/base/buf.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/version.h"
 #include "common/commands/across.h"
 #include "common/slots/slots.h"
 #include "server/commands/support/journal.h"
@@ -27,6 +28,7 @@
 #include "server/types/list/commands/list_common.h"
 #include "server/types/string/string.h"
 #include "server/value/value_commands.h"
+#include <math.h>
 
 struct request {
     bool may_store;
@@ -274,7 +276,9 @@ static void load(struct sorting *s, const struct entry *e, bool limited) {
 
 static bool read_number(struct slice text, double *out) {
     bool in_range;
-    return num_parse_strtod(text.ptr, text.len, out, &in_range) && in_range;
+    if (!num_parse_strtod(text.ptr, text.len, out, &in_range)) return false;
+    /* For strtod, the tiniest numbers are out of range although a double holds them. */
+    return in_range || (*out != 0 && isfinite(*out) && version_announces_at_least(8, 8));
 }
 
 /* False: a weight is no number. The keys behind it are looked at all the same: those that are missed are

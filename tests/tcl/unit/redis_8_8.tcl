@@ -81,6 +81,13 @@ start_server {tags {since:8.8}} {
         expr {[s rdb_changes_since_last_save] - $before}
     } 1
 
+    test "SORT takes the tiniest numbers, but none that rounds to zero" {
+        r rpush tiny 1 3e-320 0
+        assert_equal {0 3e-320 1} [r sort tiny]
+        r rpush tiny 3e-420
+        assert_error "ERR One or more scores can't be converted into double" {r sort tiny}
+    }
+
     test "No integer is shared, and XREAD's error names +" {
         r set k 7
         assert_error "ERR Unbalanced 'xread' list of streams: * an ID, '+', or '$' must be specified." {r xread streams a b 0}
