@@ -58,7 +58,7 @@ start_server {tags {torc}} {
                 {hpersist h FIELDS 1 b}              1
                 {hexpire h 50 XX LT FIELDS 2 a b}    {1 0}
                 {hexpire h 500 XX GT FIELDS 2 a b}   {1 0}
-                {hexpire h 500 GT LT FIELDS 1 a}     {-ERR Mandatory argument FIELDS*}
+                {hexpire h 500 GT LT FIELDS 1 a}     {-ERR Multiple condition flags specified}
             }
         }
 

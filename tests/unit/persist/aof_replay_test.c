@@ -146,6 +146,7 @@ static const char *const templates[] = {
     "TYPE %k",
     "EXPIRE %k -1",
     "SET %k %m PXAT 1",
+    "MSETEX 1 %k %m PXAT 1",
     "ZADD %k NX LT %n %m",
     "HMSET %k %m %m",
     "LPUSHX %k %m",
