@@ -25,10 +25,12 @@ foreach block {start_server tags} {
 }
 
 proc run_block {block options {script undefined}} {
-    if {$script ne "undefined" && $::cur_test eq ""} {
-        set script [list run_statements $script]
-    }
-    tailcall $block $options $script
+    if {$script eq "undefined"} { tailcall $block $options }
+    if {$::cur_test eq ""} { tailcall $block $options [list run_statements $script] }
+    # An error in a test's own block goes to that test. If the harness caught it here, it would stop the enclosing block's server too.
+    lassign [list $::durable $::tags] durable tags
+    set ::durable 0
+    try { uplevel 1 [list $block $options $script] } finally { lassign [list $durable $tags] ::durable ::tags }
 }
 
 # The harness forms a cluster with commands of the gossip protocol, which Torc lacks. A single server needs none of them.
