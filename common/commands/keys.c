@@ -109,6 +109,8 @@ static bool add_by_spec(const struct command_key_spec *spec, int index, const st
     }
     int last;
     if (spec->find == KEY_FIND_RANGE) {
+        if (spec->last == -1 && first == argc)
+            return true; /* the arity allows none, as for PFMERGE's sources */
         if (spec->last >= 0)
             last = first + spec->last;
         else if (spec->limit <= 1)

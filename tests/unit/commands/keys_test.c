@@ -39,6 +39,7 @@ static const struct key_case {
     {"bitop and d a b", "d:OW,update a:RO,access b:RO,access"},
     {"lcs a b", "a:RO,access b:RO,access"},
     {"watch a b", "a:RO b:RO"},
+    {"pfmerge d", "d:RW,access,insert"},
     {"pfmerge d a", "d:RW,access,insert a:RO,access"},
     {"geosearchstore d s frommember m byradius 1 m", "d:OW,update s:RO,access"},
     /* a number of keys */
