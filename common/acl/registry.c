@@ -111,8 +111,17 @@ static struct acl_user *add_copy(struct acl_registry *r, const struct acl_user *
     return copy;
 }
 
-/* Replaces the current users by `users`, which is emptied. Only sessions whose user was changed or removed
- * are disconnected. */
+/* Whether each login that `old` has accepted would also succeed now. */
+static bool keeps_logins(const struct acl_user *old, const struct acl_user *now) {
+    if (now == NULL || (old->on && !now->on)) return false;
+    if (now->any_password) return true;
+    for (size_t i = 0; i < old->passwords.count; i++)
+        if (texts_find(&now->passwords, text_slice(&old->passwords.items[i])) == NULL) return false;
+    return !old->any_password;
+}
+
+/* Replaces the current users by `users`, which is emptied. Sessions get their user's new rights, or are
+ * disconnected if their login may have been revoked. */
 static void replace(struct acl_registry *r, struct users *users, void *by) {
     if (users_find(users, DEFAULT) == NULL) users_add(users, create_default(r));
     users_inherit_all(users);
@@ -122,7 +131,7 @@ static void replace(struct acl_registry *r, struct users *users, void *by) {
         acl_user_describe(old, &before);
         if (now) acl_user_describe(now, &after);
         bool same = slice_eq(buf_slice(&before), buf_slice(&after));
-        if (!same) r->parts.ops->ended(r->parts.owner, old, by);
+        if (!keeps_logins(old, now)) r->parts.ops->ended(r->parts.owner, old, by);
         if (now == NULL) {
             users_remove(&r->users, old);
         } else if (!same || old->roles.count) {

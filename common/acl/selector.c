@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/kernels/glob.h"
 #include <ctype.h>
+#include <strings.h>
 
 #define ALL_KEYS                                                                                             \
     "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any "       \
@@ -44,7 +45,8 @@ static bool has_space(struct slice text) {
     return false;
 }
 
-/* Removes the prefix of a key rule, and returns the rights that it grants; 0: there is no such prefix. */
+/* Removes the prefix of a key rule, and returns the rights that it grants; 0: there is no such prefix. As in
+ * Redis, the empty pattern needs no tilde after its rights. */
 static unsigned take_key_prefix(struct slice *rule) {
     static const struct {
         const char *text;
@@ -56,7 +58,8 @@ static unsigned take_key_prefix(struct slice *rule) {
                     {"%wr~", KEY_READ | KEY_WRITE}};
     for (size_t i = 0; i < sizeof(prefixes) / sizeof(*prefixes); i++) {
         size_t len = strlen(prefixes[i].text);
-        if (len > rule->len || !slice_is((struct slice){rule->ptr, len}, prefixes[i].text)) continue;
+        if (len > 1 && rule->len == len - 1) len--;
+        if (len > rule->len || strncasecmp(rule->ptr, prefixes[i].text, len) != 0) continue;
         *rule = (struct slice){rule->ptr + len, rule->len - len};
         return prefixes[i].rights;
     }

@@ -133,20 +133,34 @@ start_server [list overrides [list dir $folder aclfile users.acl requirepass bos
         $client close
     }
 
-    test "ACL LOAD disconnects only clients whose user was changed or removed" {
+    test "ACL LOAD disconnects only clients whose login it revokes" {
         r auth boss
-        foreach name {ann bob} {
+        set users {ann bob cat dan eve fay}
+        foreach name $users {
+            r acl setuser $name on >$name +ping
             set $name [redis_client]
-            [set $name] auth $name [string index $name 0]
+            [set $name] auth $name $name
         }
-        write_bytes $folder/users.acl "user ann on >a ~* &* +@all\nuser bob on >b ~c* +@all\nuser eve off\n"
+        r acl setuser eve nopass
+        write_bytes $folder/users.acl [join {
+            "user ann on >a >ann >more ~* &* +@all" "user bob on >b >bob ~c* +@all"
+            "user cat on >other +ping" "user dan off >dan +ping" "user eve on >eve +ping"
+        } "\n"]
         assert_equal OK [r acl load]
         assert_equal PONG [$ann ping]
-        assert_error {*} {$bob ping}
-        assert_equal {ann bob default eve} [r acl users]
-        assert_equal PONG [r ping]
-        $ann close
-        $bob close
+        assert_equal {} [$bob get c]
+        assert_error {NOPERM*} {$bob get b}
+        foreach name {cat dan eve fay} { assert_error {*I/O error*} {[set $name] ping} }
+        assert_equal {ann bob cat dan default eve} [r acl users]
+        foreach name $users { [set $name] close }
+    } {} {torc}
+
+    test "Rights without a tilde are for the empty key" {
+        r acl setuser ann resetkeys %R
+        assert_equal OK [r acl dryrun ann get ""]
+        assert_match {*no permissions*} [r acl dryrun ann get a]
+        assert_match {*no permissions*} [r acl dryrun ann set "" a]
+        assert_error {*Syntax error} {r acl setuser ann %}
     }
 
     test "A broken ACL file changes nothing, and says where it is broken" {
