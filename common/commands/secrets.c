@@ -39,6 +39,8 @@ static struct secrets own_secrets(const struct command_spec *spec, const struct 
     case CMD_AUTH: return (struct secrets){1, argc};
     case CMD_GUARD_SHARE: return (struct secrets){4, argc};
     case CMD_GUARD_SYNC: return (struct secrets){6, argc};
+    case CMD_ACL_DELUSER:
+    case CMD_ACL_GETUSER:
     case CMD_ACL_SETUSER: return (struct secrets){2, argc};
     case CMD_HELLO: return behind_options(argv, argc, 1, of_hello);
     case CMD_MIGRATE: return behind_options(argv, argc, 6, of_migrate);

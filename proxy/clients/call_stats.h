@@ -7,7 +7,7 @@
 #include "common/base/slice.h"
 #include "common/commands/command.h"
 
-#define CALL_STATS_CODES_MAX 128 /* as in Redis; errors with further codes count only in the total */
+#define CALL_STATS_CODES_MAX 128 /* as in Redis; errors with further codes are counted together */
 
 struct call_counts {
     uint64_t calls, rejected, failed;

@@ -26,6 +26,10 @@ struct command_stats {
     uint64_t below_us; /* calls of less than a microsecond, to be added to `latency` when it is read */
     struct histogram latency;
     uint64_t saved_in_trial; /* the number of the latest trial that may take its counts back */
+    struct slow_totals {
+        uint64_t count;
+        int64_t sum_us, max_us;
+    } slow; /* of the calls that entered the slow log */
 };
 
 /* pause.c's. */
@@ -109,6 +113,7 @@ struct exec {
     bool may_script[CMD_COUNT];   /* the command runs a script, or is EXEC */
     struct command_stats stats[CMD_COUNT];
     struct exec_stats totals;
+    struct slow_totals slow;
     struct map errors;     /* error code → counter (uint64_t, owned) */
     struct map proxy_pins; /* see proxy_pins.c */
     struct commit_gate gate;

@@ -1,7 +1,9 @@
 /* What was executed: commandstats, errorstats and latencystats of INFO. */
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/version.h"
 #include "server/exec/exec_int.h"
+#include "server/exec/slow_calls.h"
 #include "server/keyspace/request/task.h"
 
 /* As Redis: beyond this many different codes something is wrong with the errors, not with the clients. */
@@ -32,6 +34,18 @@ void exec_count_error(struct exec *x, const char *code) {
     ++*count;
 }
 
+static void add_slow(struct slow_totals *to, struct slow_totals more) {
+    to->count += more.count;
+    to->sum_us += more.sum_us;
+    if (more.max_us > to->max_us) to->max_us = more.max_us;
+}
+
+void exec_count_slow(struct exec *x, const struct command_spec *spec, int64_t took_us) {
+    struct slow_totals one = {1, took_us, took_us};
+    add_slow(&x->stats[spec->id].slow, one);
+    add_slow(&x->slow, one);
+}
+
 static void forget_errors(struct exec *x) {
     size_t cursor = 0;
     struct slice key;
@@ -49,6 +63,7 @@ void exec_reset_stats(void *self) {
         x->stats[id] = (struct command_stats){0};
     }
     x->totals = (struct exec_stats){0};
+    x->slow = (struct slow_totals){0};
     x->nested_cycles = 0;
     forget_errors(x);
 }
@@ -80,13 +95,25 @@ static void write_commandstats(struct buf *out, void *module) {
         const struct command_stats *s = &x->stats[id];
         if (s->calls == 0 && s->rejected == 0 && s->failed == 0) continue;
         uint64_t us = (uint64_t)((double)s->cycles * x->us_per_cycle);
-        buf_printf(
-            out,
-            "cmdstat_%s:calls=%llu,usec=%llu,usec_per_call=%.2f,rejected_calls=%llu,failed_calls=%llu\r\n",
-            command_by_id(id)->name, (unsigned long long)s->calls, (unsigned long long)us,
-            s->calls ? (double)s->cycles * x->us_per_cycle / (double)s->calls : 0.0,
-            (unsigned long long)s->rejected, (unsigned long long)s->failed);
+        buf_printf(out,
+                   "cmdstat_%s:calls=%llu,usec=%llu,usec_per_call=%.2f,rejected_calls=%llu,failed_calls=%llu",
+                   command_by_id(id)->name, (unsigned long long)s->calls, (unsigned long long)us,
+                   s->calls ? (double)s->cycles * x->us_per_cycle / (double)s->calls : 0.0,
+                   (unsigned long long)s->rejected, (unsigned long long)s->failed);
+        if (s->slow.count && version_announces_at_least(8, 8))
+            buf_printf(out, ",slowlog_count=%llu,slowlog_time_ms_sum=%.2f,slowlog_time_ms_max=%.2f",
+                       (unsigned long long)s->slow.count, (double)s->slow.sum_us / 1000,
+                       (double)s->slow.max_us / 1000);
+        buf_append_str(out, "\r\n");
     }
+}
+
+static void write_slow(struct buf *out, void *module) {
+    const struct slow_totals *t = &((const struct exec *)module)->slow;
+    buf_printf(out,
+               "slowlog_commands_count:%llu\r\nslowlog_commands_time_ms_max:%.2f\r\n"
+               "slowlog_commands_time_ms_sum:%.2f\r\n",
+               (unsigned long long)t->count, (double)t->max_us / 1000, (double)t->sum_us / 1000);
 }
 
 static void write_errorstats(struct buf *out, void *module) {
@@ -94,9 +121,13 @@ static void write_errorstats(struct buf *out, void *module) {
     size_t cursor = 0;
     struct slice key;
     void *value;
-    while (map_next(&x->errors, &cursor, &key, &value))
-        buf_printf(out, "errorstat_%.*s:count=%llu\r\n", (int)key.len, key.ptr,
-                   (unsigned long long)*(uint64_t *)value);
+    unsigned long long unlisted = x->totals.error_replies;
+    while (map_next(&x->errors, &cursor, &key, &value)) {
+        unsigned long long count = *(uint64_t *)value;
+        buf_printf(out, "errorstat_%.*s:count=%llu\r\n", (int)key.len, key.ptr, count);
+        unlisted -= count;
+    }
+    if (unlisted) buf_printf(out, "errorstat_ERRORSTATS_OVERFLOW:count=%llu\r\n", unlisted);
 }
 
 const struct histogram *exec_latency(struct exec *x, unsigned id) {
@@ -138,6 +169,7 @@ static void write_pause(struct buf *out, void *module) {
 void exec_register_info(void *x, struct info_registry *registry) {
     static const struct info_section sections[] = {
         {"clients", "Clients", INFO_DEFAULT, INFO_RANK_CLIENTS + 20, write_pause},
+        {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 71, write_slow},
         {"commandstats", "Commandstats", INFO_ALL, INFO_RANK_COMMANDSTATS, write_commandstats},
         {"errorstats", "Errorstats", INFO_DEFAULT, INFO_RANK_ERRORSTATS, write_errorstats},
         {"latencystats", "Latencystats", INFO_ALL, INFO_RANK_LATENCYSTATS, write_latencystats},

@@ -35,14 +35,9 @@ static void bind_commands(void *self, struct exec *x) {
 
 /* --- the module --- */
 
-static void register_info(void *self, struct info_registry *registry) {
-    slowlog_register_info(&((struct observe *)self)->slowlog, registry);
-}
-
 static void reset_stats(void *self) {
     struct observe *observe = self;
     key_sampler_reset(&observe->key_sampler);
-    slowlog_reset_stats(&observe->slowlog);
 }
 
 static void session_gone(void *self, struct session *s) {
@@ -52,7 +47,6 @@ static void session_gone(void *self, struct session *s) {
 const struct module observe_module = {
     .options = observe_init,
     .bind = bind_commands,
-    .info = register_info,
     .reset_stats = reset_stats,
     .session_gone = session_gone,
 };

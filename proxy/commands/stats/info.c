@@ -125,9 +125,13 @@ static void write_commandstats(const struct page *p, struct buf *out) {
 
 static void write_errorstats(const struct page *p, struct buf *out) {
     const struct call_stats *s = p->t->calls;
-    for (unsigned i = 0; i < s->code_count; i++)
+    unsigned long long unlisted = s->error_replies;
+    for (unsigned i = 0; i < s->code_count; i++) {
         buf_printf(out, "errorstat_%s:count=%llu\r\n", s->codes[i].code,
                    (unsigned long long)s->codes[i].count);
+        unlisted -= s->codes[i].count;
+    }
+    if (unlisted) buf_printf(out, "errorstat_ERRORSTATS_OVERFLOW:count=%llu\r\n", unlisted);
 }
 
 static void write_latencystats(const struct page *p, struct buf *out) {

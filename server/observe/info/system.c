@@ -18,6 +18,7 @@
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/slot_index.h"
 #include "server/net/net.h"
+#include "server/observe/info/key_sizes.h"
 #include "server/observe/process/process_options.h"
 #include <errno.h>
 #include <stdio.h>
@@ -109,6 +110,10 @@ static void cmd_info(struct call *call) {
     if (cluster_is_hidden_from(sys->cluster, call->session) && text.len) {
         replace_value(&text, "redis_mode", "standalone");
         replace_value(&text, "server_mode", "standalone");
+    }
+    if (key_sizes_are_wanted(call)) {
+        key_sizes_reply(call, text);
+        return;
     }
     resp_verbatim(call->reply, text.ptr ? text.ptr : "", text.len, "txt");
     buf_deinit(&text);

@@ -18,6 +18,7 @@
 #include "common/io/io_stream.h"
 #include "common/protocol/verbs.h"
 #include "server/commands/support/help.h"
+#include "server/exec/slow_calls.h"
 #include "server/net/callers.h"
 #include "server/net/net.h"
 #include "server/observe/trace/redact.h"
@@ -86,7 +87,7 @@ static void add(struct slowlog *all, enum command_log_type type, const struct ca
     bool is_verb = call->spec->id == CMD_CLIENT_CAPA;
     if (is_verb && verb_is(call->argv, call->argc, VERB_CALLER)) return;
     if (net_session_is_client(call->session)) {
-        if (!is_verb && log->max_len) token = callers_ask(call->session);
+        if (!is_verb) token = callers_ask(call->session);
         net_session_addr(call->session, addr);
         name = net_session_name(call->session);
     }
@@ -113,18 +114,17 @@ static void add(struct slowlog *all, enum command_log_type type, const struct ca
 
 static void after(void *owner, const struct call *call) {
     struct slowlog *log = owner;
-    if (call->command_flags & COMMAND_SKIP_SLOWLOG) return;
+    if (call->command_flags & COMMAND_SKIP_SLOWLOG || log->logs[LOG_SLOW].max_len == 0) return;
     int64_t took_us = (int64_t)(call->took_ns / 1000);
-    log->totals.count++;
-    log->totals.sum_us += took_us;
-    if (took_us > log->totals.max_us) log->totals.max_us = took_us;
+    exec_count_slow(log->exec, call->spec, took_us);
     add(log, LOG_SLOW, call, took_us);
 }
 
 static void add_if_large(struct slowlog *log, enum command_log_type type, const struct call *call,
                          size_t bytes) {
     int64_t threshold = log->logs[type].threshold;
-    if (threshold >= 0 && (int64_t)bytes >= threshold) add(log, type, call, (int64_t)bytes);
+    if (threshold >= 0 && log->logs[type].max_len && (int64_t)bytes >= threshold)
+        add(log, type, call, (int64_t)bytes);
 }
 
 static void large(void *owner, const struct call *call) {
@@ -211,6 +211,7 @@ void slowlog_init(struct slowlog *log, struct conf *conf) {
 
 void slowlog_start(struct slowlog *log, struct io *io, struct exec *x) {
     log->io = io;
+    log->exec = x;
     exec_add_hook(x, &(struct exec_hook){HOOK_COMMAND_LOG, log,
                                          .on = {[EXEC_SLOW] = after, [EXEC_LARGE] = large},
                                          .slow_us = &log->logs[LOG_SLOW].threshold,
@@ -221,26 +222,6 @@ void slowlog_start(struct slowlog *log, struct io *io, struct exec *x) {
 void slowlog_deinit(struct slowlog *log) {
     for (int type = 0; type < COMMAND_LOG_TYPES; type++)
         cut(&log->logs[type], 0);
-}
-
-/* --- INFO --- */
-
-static void write_totals(struct buf *out, void *module) {
-    const struct slow_totals *t = &((const struct slowlog *)module)->totals;
-    buf_printf(out,
-               "slowlog_commands_count:%llu\r\nslowlog_commands_time_ms_max:%.2f\r\n"
-               "slowlog_commands_time_ms_sum:%.2f\r\n",
-               (unsigned long long)t->count, (double)t->max_us / 1000, (double)t->sum_us / 1000);
-}
-
-void slowlog_register_info(struct slowlog *log, struct info_registry *registry) {
-    static const struct info_section section = {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 71,
-                                                write_totals};
-    info_register(registry, &section, log);
-}
-
-void slowlog_reset_stats(void *log) {
-    ((struct slowlog *)log)->totals = (struct slow_totals){0};
 }
 
 /* --- commands --- */

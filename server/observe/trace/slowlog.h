@@ -21,12 +21,9 @@ struct slowlog {
     struct command_log logs[COMMAND_LOG_TYPES];
     int words_max;        /* slowlog-entry-max-argc; the last word says how many more there are */
     int64_t word_len_max; /* slowlog-entry-max-string-len */
-    struct slow_totals {
-        uint64_t count;
-        int64_t sum_us, max_us;
-    } totals;
-    struct conf *conf; /* borrowed, as is io */
+    struct conf *conf;    /* borrowed, as are io and exec */
     struct io *io;
+    struct exec *exec;
 };
 
 /* Before loading: declares the options. */
@@ -34,8 +31,6 @@ void slowlog_init(struct slowlog *log, struct conf *conf);
 /* After loading: begins to observe commands. io is borrowed. */
 void slowlog_start(struct slowlog *log, struct io *io, struct exec *x);
 void slowlog_deinit(struct slowlog *log);
-void slowlog_register_info(struct slowlog *log, struct info_registry *registry);
-void slowlog_reset_stats(void *log); /* CONFIG RESETSTAT */
 /* Answers VERB_CALLER (server/net/callers.h), or returns false. */
 bool slowlog_take_caller(struct slowlog *log, struct call *call);
 

@@ -42,7 +42,7 @@ start_server {tags {cold torc external:skip}} {
         r eval {redis.pcall('lpop') redis.call('get', 'none') redis.call('get', 'a') redis.pcall('incr', 'b')} 0
         assert_equal {2 1 1 2} [lmap field {disk_fetched_values keyspace_hits keyspace_misses total_error_replies} { s $field }]
         assert_match "calls=2,*" [cmdrstat get r]
-        assert_match "calls=1,*failed_calls=1" [cmdrstat incr r]
+        assert_match "calls=1,*failed_calls=1*" [cmdrstat incr r]
         assert_match "*rejected_calls=1,*" [cmdrstat lpop r]
         assert_match "calls=1,*" [cmdrstat eval r]
         errorrstat ERR r

@@ -139,10 +139,10 @@ start_server {tags {info}} {
         r get k
         catch { r incr nothing extra }
         catch { r hget k f }
-        assert_match "calls=7,usec=*,usec_per_call=*,rejected_calls=0,failed_calls=0" [cmdrstat set r]
-        assert_match "calls=1,usec=*,usec_per_call=*,rejected_calls=0,failed_calls=0" [cmdrstat get r]
+        assert_match "calls=7,usec=*,usec_per_call=*,rejected_calls=0,failed_calls=0*" [cmdrstat set r]
+        assert_match "calls=1,usec=*,usec_per_call=*,rejected_calls=0,failed_calls=0*" [cmdrstat get r]
         assert_match "calls=0,usec=0,usec_per_call=0.00,rejected_calls=1,failed_calls=0" [cmdrstat incr r]
-        assert_match "calls=1,usec=*,usec_per_call=*,rejected_calls=0,failed_calls=1" [cmdrstat hget r]
+        assert_match "calls=1,usec=*,usec_per_call=*,rejected_calls=0,failed_calls=1*" [cmdrstat hget r]
         r client id
         assert_match "calls=1,*" [cmdrstat client\\|id r]
         assert_equal "" [cmdrstat nosuch r]
@@ -163,6 +163,39 @@ start_server {tags {info}} {
         s total_error_replies
     } {0}
 
+    test "Errors beyond 128 codes are counted together" {
+        r config resetstat
+        for {set i 0} {$i < 131} {incr i} { catch { r eval {return redis.error_reply(ARGV[1] .. ' no')} 0 E$i } }
+        assert_equal {count=1 {} count=3} [list [errorrstat E127 r] [errorrstat E128 r] [errorrstat ERRORSTATS_OVERFLOW r]]
+        r config resetstat
+        errorrstat ERRORSTATS_OVERFLOW r
+    } {} {torc}
+
+    test "keysizes counts the keys of each database and type by their length" {
+        r flushall
+        r debug populate 3000 many 5
+        r mset empty "" number 1234567890 long [string repeat x 2047]
+        r rpush list a b c
+        r sadd set a
+        r xadd stream * a b
+        r select 10
+        r zadd zset 1 a 2 b
+        r hset hash a 1 b 2 c 3 d 4
+        r select 9
+        set expected [join {
+            "# Keysizes" db9_distrib_strings_sizes:0=1,4=3000,8=1,1K=1 db9_distrib_lists_items:2=1 db9_distrib_sets_items:1=1
+            db10_distrib_zsets_items:2=1 db10_distrib_hashes_items:4=1 ""
+        } "\r\n"]
+        assert_equal $expected [r info keysizes]
+        assert_equal "[r info keyspace]\r\n$expected" [r info keysizes keyspace]
+        assert_equal $expected [r eval {return redis.call('info', 'keysizes')} 0]
+        r multi
+        r info keysizes
+        assert_equal $expected [lindex [r exec] 0]
+        r flushall
+        r info keysizes
+    } "# Keysizes\r\n" {since:8.0 external:skip singledb:skip}
+
     test "A command that fails in EXEC is counted once, for itself" {
         r config resetstat
         r set s text
@@ -172,9 +205,9 @@ start_server {tags {info}} {
         catch { r exec }
         assert_equal "count=1" [errorrstat ERR r]
         assert_equal 1 [s total_error_replies]
-        assert_match "calls=1,*,rejected_calls=0,failed_calls=1" [cmdrstat incr r]
-        assert_match "calls=1,*,rejected_calls=0,failed_calls=0" [cmdrstat exec r]
-        assert_match "calls=1,*,rejected_calls=0,failed_calls=0" [cmdrstat get r]
+        assert_match "calls=1,*,rejected_calls=0,failed_calls=1*" [cmdrstat incr r]
+        assert_match "calls=1,*,rejected_calls=0,failed_calls=0*" [cmdrstat exec r]
+        assert_match "calls=1,*,rejected_calls=0,failed_calls=0*" [cmdrstat get r]
     }
 
     test "Latencies are kept by command" {

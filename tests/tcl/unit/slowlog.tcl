@@ -95,6 +95,31 @@ start_server {tags {slowlog} overrides {slowlog-log-slower-than 10000000}} {
         assert_equal "[string repeat A 128]... (99872 more bytes)" [lindex $words 6 2]
     }
 
+    test "commandstats counts the calls that entered the log" {
+        r config resetstat
+        r config set slowlog-max-len 0 slowlog-log-slower-than 0
+        r echo unlogged
+        r config set slowlog-max-len 128
+        r debug sleep 0.002
+        r debug sleep 0.002
+        r config set slowlog-log-slower-than -1
+        assert_no_match *slowlog* [cmdrstat echo r]
+        assert [regexp {,slowlog_count=2,slowlog_time_ms_sum=(.*),slowlog_time_ms_max=(.*)$} [cmdrstat debug r] -> sum max]
+        assert {$sum > $max && $max > 1}
+        assert_equal 3 [s slowlog_commands_count]
+        r config resetstat
+        s slowlog_commands_count
+    } {0} {since:8.8 external:skip}
+
+    test "Names of users are not kept" {
+        r config set slowlog-log-slower-than 0
+        r slowlog reset
+        r acl getuser ann
+        r acl deluser ann bob
+        r config set slowlog-log-slower-than -1
+        lrange [slow_words] 0 1
+    } {{acl deluser (redacted) (redacted)} {acl getuser (redacted)}} {since:8.0 external:skip}
+
     test "Secrets are not kept" {
         r config set slowlog-log-slower-than 0
         r slowlog reset

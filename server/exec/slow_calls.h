@@ -1,0 +1,9 @@
+/* The calls that have entered the slow log, for INFO stats and commandstats. */
+#ifndef TORC_EXEC_SLOW_CALLS_H
+#define TORC_EXEC_SLOW_CALLS_H
+
+#include "server/exec/exec.h"
+
+void exec_count_slow(struct exec *x, const struct command_spec *spec, int64_t took_us);
+
+#endif
