@@ -286,7 +286,7 @@ static const struct conf_option kept[] = {
     BOOL("lazyfree-lazy-user-del", 0, "no", SLICED, ANYWAY("yes")),
     BOOL("lazyfree-lazy-user-flush", 0, "no", SLICED, ANYWAY("yes")),
     INT("io-threads", IMM, 1, 128, "1", ONE_THREAD),
-    BOOL("io-threads-do-reads", IMM, "no", ONE_THREAD),
+    BOOL("io-threads-do-reads", 0, "no", ONE_THREAD),
     BOOL("io-threads-always-active", CONF_HIDDEN, "no", ONE_THREAD),
     INT("min-io-threads-avoid-copy-reply", CONF_HIDDEN, 0, INT_MAX, "7", ONE_THREAD),
     INT("min-string-size-avoid-copy-reply-threaded", CONF_HIDDEN, 0, INT_MAX, "65536", ONE_THREAD),
