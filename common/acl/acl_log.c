@@ -2,6 +2,7 @@
  * moves it to the front. See acl_log.h. */
 #include "common/acl/acl_log.h"
 #include "common/base/mem.h"
+#include "common/connection/client_line.h"
 #include "common/resp/resp_pairs.h"
 #include <stdlib.h>
 
@@ -136,7 +137,8 @@ void acl_log_merge(struct acl_log *log, const struct acl_log *from) {
     }
 }
 
-static void reply_entry(const struct entry *e, struct resp_writer *w, int64_t now_ms) {
+static void reply_entry(const struct entry *e, struct resp_writer *w, int64_t now_ms,
+                        unsigned misread_fields) {
     static const char *const reasons[] = {[DENIED_NOTHING] = "unknown",     [DENIED_COMMAND] = "command",
                                           [DENIED_DATABASE] = "database",   [DENIED_KEY] = "key",
                                           [DENIED_CHANNEL] = "channel",     [DENIED_AUTH] = "auth",
@@ -151,16 +153,21 @@ static void reply_entry(const struct entry *e, struct resp_writer *w, int64_t no
     resp_pair_cstr(w, "username", e->user);
     resp_bulk_cstr(w, "age-seconds");
     resp_double(w, (double)(now_ms - e->updated_ms) / 1000);
-    resp_pair_cstr(w, "client-info", e->client);
+    struct buf client = {0};
+    buf_append_str(&client, e->client);
+    client_line_fit(&client, misread_fields);
+    resp_pair_cstr(w, "client-info", buf_cstr(&client));
+    buf_deinit(&client);
     resp_pair_int(w, "entry-id", e->id);
     resp_pair_int(w, "timestamp-created", e->created_ms);
     resp_pair_int(w, "timestamp-last-updated", e->updated_ms);
 }
 
-void acl_log_reply(const struct acl_log *log, struct resp_writer *w, size_t count, int64_t now_ms) {
+void acl_log_reply(const struct acl_log *log, struct resp_writer *w, size_t count, int64_t now_ms,
+                   unsigned misread_fields) {
     resp_array(w, count < log->count ? count : log->count);
     LIST_FOR(it, tmp, &log->entries) {
         if (count-- == 0) break;
-        reply_entry(LIST_OWNER(it, struct entry, link), w, now_ms);
+        reply_entry(LIST_OWNER(it, struct entry, link), w, now_ms, misread_fields);
     }
 }

@@ -76,7 +76,8 @@ struct acl_request {
     const struct command_spec *spec;
     const struct slice *argv;
     int argc;
-    int db; /* the caller's database */
+    int db;                  /* the caller's database */
+    unsigned misread_fields; /* by the caller's library */
     struct resp_writer *reply;
     int64_t now_ms;
     void *by;

@@ -81,6 +81,7 @@ static size_t send_in_place(struct client *c, const char *bytes, size_t len) {
     if (outlet_waiting(&c->out) || needs_replied_hook(c)) return 0;
     size_t sent = io_send_now(&c->stream, bytes, len);
     c->thread->stats.bytes_out += sent;
+    c->traffic.sent_bytes += sent;
     return sent;
 }
 
@@ -296,6 +297,7 @@ static void await_large_arg(struct client *c) {
     memcpy(large_arg->bytes, c->tail + c->tail_len, have);
     resp_parser_detach(&c->parser, large_arg->bytes);
     c->flags |= CLIENT_READS_LARGE_ARG;
+    c->traffic.received_bytes += len - have;
     io_stream_recv_into(&c->stream, large_arg->bytes + have, len - have);
     io_stream_recv_short(&c->stream);
 }
@@ -342,6 +344,8 @@ static size_t run(struct client *c, const char *bytes, size_t len) {
         result = resp_parse(&c->parser, &t->arena, bytes + at, len - at, &consumed, &command);
         if (result != RESP_OK) break;
         if (!run_command(c, &command, (struct slice){bytes + at, consumed})) return at;
+        c->traffic.runs += at == 0;
+        c->traffic.run_commands++;
         at += consumed;
         /* Another large value is likely to follow, and can then be received in place. */
         if (unlikely(command.argv[command.argc - 1].len >= LARGE_ARG_MIN || consumed >= LARGE_ARG_MIN) &&
@@ -449,6 +453,8 @@ static void on_recv(struct io_stream *s, struct io_buf buf) {
     }
     c->active_us = io_now_us(s->io);
     c->thread->stats.bytes_in += buf.len;
+    c->traffic.receives++;
+    c->traffic.received_bytes += buf.len;
     c->order.last_reservation = 0;
     bool was_idle = c->first == NULL;
     if (unlikely(c->outage_since_us != 0) && !c->wait &&
@@ -601,6 +607,7 @@ static void on_sent(struct io_stream *s, size_t bytes, int error) {
         return;
     }
     c->thread->stats.bytes_out += bytes;
+    c->traffic.sent_bytes += bytes;
     c->flags &= ~(uint32_t)CLIENT_SENDS_AHEAD;
     if (outlet_on_sent(&c->out, bytes) || (c->flags & (CLIENT_CLOSE_WHEN_SENT | CLIENT_EOF)))
         client_touch_output(c);

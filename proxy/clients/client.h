@@ -12,7 +12,7 @@
 
 #include "common/base/list.h"
 #include "common/base/map.h"
-#include "common/connection/client_names.h"
+#include "common/connection/client_line.h"
 #include "common/metrics/histogram.h"
 #include "common/metrics/hot_keys.h"
 #include "common/net/outlet.h"
@@ -210,8 +210,9 @@ struct client {
     char *tail;                  /* owned; input that is not dispatched yet */
     size_t tail_pos, tail_len, tail_cap;
     int64_t created_us, active_us;
-    struct io_timer late_flush; /* with CLIENT_GATHERS: set while replies wait for the others */
-    int64_t unread_us;          /* since when its output is over the soft limit; 0: it is not */
+    struct client_traffic traffic; /* a large argument counts when it begins */
+    struct io_timer late_flush;    /* with CLIENT_GATHERS: set while replies wait for the others */
+    int64_t unread_us;             /* since when its output is over the soft limit; 0: it is not */
     const struct command_spec *last_command;
     uint64_t extended_serial; /* of the request that waits without a limit (ordering/outage.h) */
     int64_t outage_since_us;  /* when a request first met one, since the last one ended; 0: none has */

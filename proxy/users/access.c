@@ -234,7 +234,6 @@ static void note(struct client *c, enum denied reason, struct slice object, stru
     struct thread_stats *stats = &c->thread->stats;
     struct buf client = {0};
     a->describe(c, &client);
-    if (client.len && client.ptr[client.len - 1] == '\n') client.len--;
     struct acl_denial refusal = {.reason = reason,
                                  .context = in_multi ? ACL_CONTEXT_MULTI : ACL_CONTEXT_TOPLEVEL,
                                  .object = object,

@@ -24,6 +24,7 @@ void cmd_client_info(struct call *call) {
     note_argv(call, true);
     client_describe(client_of(call->session), &text);
     note_argv(call, false);
+    client_line_fit(&text, call->session->misread_fields);
     buf_append_char(&text, '\n');
     resp_verbatim(call->reply, text.ptr, text.len, "txt");
     buf_deinit(&text);
@@ -96,12 +97,17 @@ static void describe_uplink(const struct net *net, struct resp_writer *w) {
     char peer[IO_ADDR_TEXT_MAX], local[IO_ADDR_TEXT_MAX];
     struct buf line = {0};
     if (uplink->addresses == NULL || !uplink->addresses(uplink->owner, peer, local)) return;
-    buf_printf(
-        &line,
-        "id=0 addr=%s laddr=%s fd=-1 name= age=0 idle=0 flags=M db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=0 "
-        "qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=NULL "
-        "user=(superuser) redir=-1 resp=2 lib-name= lib-ver=\n",
-        peer, local);
+    client_line_write(&line, &(struct client_line){.addr = peer,
+                                                   .laddr = local,
+                                                   .flags = "M",
+                                                   .last_command = "NULL",
+                                                   .user = "(superuser)",
+                                                   .names = &(struct client_names){0},
+                                                   .fd = -1,
+                                                   .proto = 2,
+                                                   .queued = -1,
+                                                   .redirect = -1});
+    buf_append_char(&line, '\n');
     resp_raw(w, line.ptr, line.len);
     buf_deinit(&line);
 }

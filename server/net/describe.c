@@ -1,5 +1,6 @@
 /* A client in words: the line of CLIENT LIST, CLIENT INFO and the log, and the facts that filters test. */
 #include "server/net/net_int.h"
+#include "server/types/string/string.h"
 #include <stdio.h>
 
 char *client_addr(const struct client *c, bool peer, char *out) {
@@ -31,44 +32,73 @@ static void add_flags(const struct client *c, struct buf *out) {
     if (out->len == before) buf_append_char(out, 'N');
 }
 
-static size_t chain_chunks(const struct client *c) {
-    size_t chunks = 0;
-    for (const struct resp_chunk *chunk = c->out_first; chunk; chunk = chunk->next)
-        chunks++;
-    return chunks;
+/* Whether it is a string that only replies still hold. */
+static bool is_of_orphan(const struct resp_loan *loan) {
+    const struct heap_string *heap = loan->owner;
+    return loan->lender->hold == string_heap_lend && __atomic_load_n(&heap->loans, __ATOMIC_RELAXED) >> 31;
 }
 
-static const char *last_command(const struct session *s) {
-    return s->last_command ? s->last_command->name : "NULL";
+static void add_output(const struct client *c, struct client_line *line) {
+    line->buffer_capacity = c->session.reply.chunk_bytes;
+    line->buffer_bytes = resp_writer_bytes(&c->session.reply);
+    line->output_bytes = client_output_bytes(c);
+    line->output_memory = client_output_memory(c);
+    for (const struct resp_chunk *chunk = c->out_first; chunk; chunk = chunk->next) {
+        line->output_chunks++;
+        if (chunk->cap) continue;
+        line->lent_bytes += chunk->len;
+        if (is_of_orphan(resp_chunk_loan(chunk))) line->orphan_bytes += chunk->len;
+    }
+}
+
+static size_t count_watched_keys(const struct session *s) {
+    size_t count = 0;
+    for (const struct link *at = s->watches.next; at != &s->watches; at = at->next)
+        count++;
+    return count;
 }
 
 void client_describe(const struct client *c, struct buf *out) {
     const struct session *s = &c->session;
-    const struct client_names *names = client_names_shown(c);
     char addr[IO_ADDR_TEXT_MAX], laddr[IO_ADDR_TEXT_MAX];
     int64_t now_ms = net_now_ms(c->net);
-    size_t query = c->run_bytes ? c->run_bytes : client_query_unparsed(c);
     /* Of an argument on its way to its own place, what has not come yet is room. */
     size_t to_come = c->run_bytes ? 0 : io_stream_recv_into_left(&c->stream);
-    size_t query_free = (c->query ? c->query->cap - c->query->len : 0) + to_come;
-    buf_printf(out,
-               "id=%llu addr=%s laddr=%s fd=%d name=%s age=%lld idle=%lld flags=", (unsigned long long)s->id,
-               client_addr(c, true, addr), client_addr(c, false, laddr), io_stream_fd(&c->stream),
-               client_name_text(names->name), (long long)(now_ms - c->created_ms) / 1000,
-               (long long)(now_ms - c->active_ms) / 1000);
-    add_flags(c, out);
-    buf_printf(
-        out, " db=%d sub=%zu psub=%zu ssub=%zu multi=%d qbuf=%zu qbuf-free=%zu argv-mem=%zu multi-mem=%zu",
-        s->db_index, pubsub_session_count(s, PUBSUB_CHANNEL), pubsub_session_count(s, PUBSUB_PATTERN),
-        pubsub_session_count(s, PUBSUB_SHARD), s->flags & SESSION_MULTI ? (int)session_multi_count(s) : -1,
-        query, query_free, (size_t)c->argv_bytes, session_multi_bytes(s));
-    buf_printf(out, " rbs=%zu rbp=%zu obl=%zu oll=%zu omem=%zu tot-mem=%zu events=%s cmd=%s user=%s",
-               s->reply.chunk_bytes, client_output_bytes(c), resp_writer_bytes(&s->reply), chain_chunks(c),
-               client_output_memory(c), client_bytes(c), io_stream_sending(&c->stream) ? "rw" : "r",
-               last_command(s), acl_name_of(s));
-    buf_printf(out, " redir=%lld resp=%d lib-name=%s lib-ver=%s",
-               (long long)tracking_redirect(c->net->parts.tracking, s), s->reply.proto,
-               client_name_text(names->lib_name), client_name_text(names->lib_ver));
+    bool awaits_reply = s->wait && !session_is_held(s) && c->traffic.run_commands;
+    struct buf flags = {0};
+    add_flags(c, &flags);
+    struct client_line line = {
+        .id = s->id,
+        .addr = client_addr(c, true, addr),
+        .laddr = client_addr(c, false, laddr),
+        .flags = buf_cstr(&flags),
+        .last_command = s->last_command ? s->last_command->name : "NULL",
+        .user = acl_name_of(s),
+        .names = client_names_shown(c),
+        .fd = io_stream_fd(&c->stream),
+        .db = s->db_index,
+        .proto = s->reply.proto,
+        .queued = s->flags & SESSION_MULTI ? (int)session_multi_count(s) : -1,
+        .age_s = (now_ms - c->created_ms) / 1000,
+        .idle_s = (now_ms - c->active_ms) / 1000,
+        .redirect = tracking_redirect(c->net->parts.tracking, s),
+        .channels = pubsub_session_count(s, PUBSUB_CHANNEL),
+        .patterns = pubsub_session_count(s, PUBSUB_PATTERN),
+        .shard_channels = pubsub_session_count(s, PUBSUB_SHARD),
+        .watched_keys = count_watched_keys(s),
+        .query_bytes = c->run_bytes ? c->run_bytes : client_query_unparsed(c),
+        .query_free_bytes = (c->query ? c->query->cap - c->query->len : 0) + to_come,
+        .argv_bytes = c->argv_bytes,
+        .queued_bytes = session_multi_bytes(s),
+        .memory = client_bytes(c),
+        .is_sending = io_stream_sending(&c->stream),
+        .commands = c->traffic.run_commands - awaits_reply,
+        .traffic = c->traffic,
+    };
+    line.traffic.received_bytes -= to_come;
+    add_output(c, &line);
+    client_line_write(out, &line);
+    buf_deinit(&flags);
 }
 
 /* --- filters --- */

@@ -260,6 +260,7 @@ static bool receive_in_place(struct client *c, size_t len, struct slice start) {
     memcpy(heap->bytes, start.ptr, start.len);
     resp_parser_detach(&c->query->parser, heap->bytes);
     c->state |= CLIENT_FILLING;
+    c->traffic.received_bytes += len - start.len;
     io_stream_recv_into(&c->stream, heap->bytes + start.len, len - start.len);
     if (len >= HEAD_FIRST_BYTES) io_stream_recv_short(&c->stream);
     return true;
@@ -360,6 +361,8 @@ void client_received(struct client *c, struct io_buf buf) {
         return;
     }
     c->active_ms = net_now_ms(net);
+    c->traffic.receives++;
+    c->traffic.received_bytes += buf.len;
     if (likely(!c->query && !(c->state & CLIENT_HAS_SEG))) {
         if (unlikely(buf.len >= EARLY_LOOK_BYTES) && detach_early(c, buf)) return;
         c->seg = buf;
@@ -565,6 +568,8 @@ static void settle(struct net *net, const struct net_run *run) {
     c->run_bytes = 0;
     while (k > 0 && !net->requests[run->first + k - 1].done)
         k--;
+    c->traffic.runs += k > 0;
+    c->traffic.run_commands += k;
     bool waits = s->flags & SESSION_BLOCKED;
     if (unlikely(k < run->count || (waits && (c->state & CLIENT_BROKEN)))) { /* first what it waits for */
         unconsume(c, run, k);
@@ -637,7 +642,7 @@ void net_run(struct net *net, int64_t budget_us) {
     uint64_t until =
         budget_us ? clock_cycles() + (uint64_t)((double)budget_us * clock_cycles_per_us()) : UINT64_MAX;
     net->ran = !list_empty(&net->input);
-    net->stats.turns_with_requests += net->ran;
+    uint64_t runs_before = net->stats.runs;
     net->memory.fresh = 0;
     net->parts.resp_pool->fresh_bytes = 0;
     net_exempt_abandoned_output(net);
@@ -654,5 +659,6 @@ void net_run(struct net *net, int64_t budget_us) {
         if (unlikely(parsed)) budget_book(ks->budget, ACCOUNT_QUERIES, &parsed, 0);
         if (clock_cycles() > until) break;
     }
+    net->stats.turns_with_requests += net->stats.runs > runs_before;
     keep_the_rest(net);
 }

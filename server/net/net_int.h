@@ -12,6 +12,7 @@
 
 #include "common/conf/conf_types.h"
 #include "common/connection/client_filter.h"
+#include "common/connection/client_line.h"
 #include "common/io/io_lockfile.h"
 #include "common/io/io_stream.h"
 #include "common/metrics/rate.h"
@@ -125,6 +126,7 @@ struct client {
     struct client_identity *identity; /* owned; NULL: it has said nothing about itself */
     struct io_addr_short peer, local; /* asked once: lists of thousands would ask the kernel for each */
     int64_t created_ms, active_ms, soft_since_ms; /* soft_since_ms 0: below the soft limit */
+    struct client_traffic traffic; /* an argument that is received in place counts when it begins */
     /* its memory as the net's sums know it */
     struct link by_memory; /* in net.memory.buckets, while it may be evicted for it */
     size_t memory : 44;
@@ -132,7 +134,7 @@ struct client {
     size_t is_kept_alive : 1; /* by net_session_keepalive: `timeout` does not close it */
     size_t argv_bytes : 16;   /* arguments of its command under way, while that one describes clients */
 };
-_Static_assert(sizeof(struct client) <= 640, "an idle client costs less than 1 KiB, its names included");
+_Static_assert(sizeof(struct client) <= 768, "an idle client costs less than 1 KiB, its names included");
 
 /* What its output keeps from being freed, also values that it only refers to. */
 static inline size_t client_output_memory(const struct client *c) {

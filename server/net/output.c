@@ -559,6 +559,7 @@ void net_flush(struct net *net) {
 }
 
 void client_sent(struct client *c, size_t bytes, int error) {
+    c->traffic.sent_bytes += bytes;
     if (unlikely(error)) {
         char why[128];
         snprintf(why, sizeof(why), "Error writing to client: %s", strerror(error));

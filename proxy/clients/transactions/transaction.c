@@ -51,6 +51,7 @@ struct transaction {
     uint8_t proto;
     uint64_t conns_id;
     struct credentials *as; /* held; the server judges again what EXEC runs */
+    size_t watched_keys;    /* as WATCH has named them, also twice */
     unsigned count, needless_selects, tries;
     struct buf texts, queued; /* the commands' bytes, and of each a struct queued */
     struct buf exec;          /* the bytes of an EXEC with conditions; empty: it has none */
@@ -103,6 +104,10 @@ bool transaction_queues(const struct client *c) {
 
 bool transaction_watches(const struct client *c) {
     return c->transaction && c->transaction->watches;
+}
+
+size_t transaction_watched_keys(const struct client *c) {
+    return c->transaction ? c->transaction->watched_keys : 0;
 }
 
 int transaction_length(const struct client *c) {
@@ -959,6 +964,7 @@ static void run_watch(struct client *c, const struct command_spec *spec, const s
         struct request *whole = deferred_create(c, spec);
         whole->flags |= REQUEST_RUNS_ALONE;
         t->watches = true;
+        t->watched_keys += (size_t)argc - 1;
         t->places = all;
         watches_add(&t->watched, c, argv + 1, argc - 1);
         watches_send(t->watched, whole, is_first ? on_first_watched : on_watched, whole);
@@ -973,6 +979,7 @@ static void run_watch(struct client *c, const struct command_spec *spec, const s
         return;
     }
     t->watches = true;
+    t->watched_keys += (size_t)argc - 1;
     t->places = all;
     struct request *r = client_request(c, spec);
     r->place = (uint32_t)places.first;

@@ -66,5 +66,6 @@ void transaction_drop(struct client *c);
 /* The place of its first key, PLACE_NONE or PLACE_CROSS. */
 int64_t transaction_place(const struct client *c);
 bool transaction_watches(const struct client *c);
+size_t transaction_watched_keys(const struct client *c);
 
 #endif

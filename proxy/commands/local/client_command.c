@@ -45,23 +45,38 @@ static void add_flags(const struct client *c, struct buf *out) {
 void client_command_describe(const struct client *c, struct buf *out) {
     char addr[IO_ADDR_TEXT_MAX], laddr[IO_ADDR_TEXT_MAX];
     int64_t now_us = io_now_us(c->thread->io);
-    size_t waiting = outlet_waiting(&c->out);
-    buf_printf(out,
-               "id=%llu addr=%s laddr=%s fd=%d name=%s age=%lld idle=%lld flags=", (unsigned long long)c->id,
-               client_addr(c, true, addr), client_addr(c, false, laddr), io_stream_fd(&c->stream),
-               client_name_text(c->names.name), (long long)(now_us - c->created_us) / 1000000,
-               (long long)(now_us - c->active_us) / 1000000);
-    add_flags(c, out);
-    buf_printf(out, " db=%d sub=%u psub=%u ssub=%u multi=%d qbuf=%zu qbuf-free=%zu", c->db,
-               subscriptions_count(c, SUBSCRIPTION_CHANNELS), subscriptions_count(c, SUBSCRIPTION_PATTERNS),
-               subscriptions_count(c, SUBSCRIPTION_SHARDED), transaction_length(c), c->tail_len - c->tail_pos,
-               c->tail_cap - c->tail_len);
-    buf_printf(out, " argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=%zu tot-mem=%zu events=%s cmd=%s",
-               waiting, client_bytes(c), io_stream_sending(&c->stream) ? "rw" : "r",
-               c->last_command ? c->last_command->name : "NULL");
-    buf_printf(out, " user=%s redir=%lld resp=%d lib-name=%s lib-ver=%s\n", c->user_name,
-               (long long)tracking_redirect(c), c->out.writer.proto, client_name_text(c->names.lib_name),
-               client_name_text(c->names.lib_ver));
+    struct buf flags = {0};
+    add_flags(c, &flags);
+    struct client_line line = {
+        .id = c->id,
+        .addr = client_addr(c, true, addr),
+        .laddr = client_addr(c, false, laddr),
+        .flags = buf_cstr(&flags),
+        .last_command = c->last_command ? c->last_command->name : "NULL",
+        .user = c->user_name,
+        .names = &c->names,
+        .fd = io_stream_fd(&c->stream),
+        .db = c->db,
+        .proto = c->out.writer.proto,
+        .queued = transaction_length(c),
+        .age_s = (now_us - c->created_us) / 1000000,
+        .idle_s = (now_us - c->active_us) / 1000000,
+        .redirect = tracking_redirect(c),
+        .channels = subscriptions_count(c, SUBSCRIPTION_CHANNELS),
+        .patterns = subscriptions_count(c, SUBSCRIPTION_PATTERNS),
+        .shard_channels = subscriptions_count(c, SUBSCRIPTION_SHARDED),
+        .watched_keys = transaction_watched_keys(c),
+        .query_bytes = c->tail_len - c->tail_pos,
+        .query_free_bytes = c->tail_cap - c->tail_len,
+        .output_memory = outlet_waiting(&c->out),
+        .memory = client_bytes(c),
+        .is_sending = io_stream_sending(&c->stream),
+        .commands = c->traffic.run_commands,
+        .traffic = c->traffic,
+    };
+    line.traffic.received_bytes -= io_stream_recv_into_left(&c->stream);
+    client_line_write(out, &line);
+    buf_deinit(&flags);
 }
 
 static bool matches(const struct client *c, const struct client_filter *f) {
@@ -90,6 +105,8 @@ static bool matches(const struct client *c, const struct client_filter *f) {
 void client_command_info(struct local_call *call) {
     struct buf text = {0};
     client_command_describe(call->client, &text);
+    client_line_fit(&text, call->client->names.misread_fields);
+    buf_append_char(&text, '\n');
     resp_verbatim(call->reply, text.ptr, text.len, "txt");
     buf_deinit(&text);
 }
@@ -184,7 +201,9 @@ static bool list_visit(void *member, struct crew_call *call) {
     struct ask *ask = ask_of(call);
     LIST_FOR(at, next, &clients->all) {
         const struct client *c = LIST_OWNER(at, struct client, all);
-        if (!(c->flags & CLIENT_CLOSED) && matches(c, &ask->filter)) client_command_describe(c, &ask->text);
+        if (c->flags & CLIENT_CLOSED || !matches(c, &ask->filter)) continue;
+        client_command_describe(c, &ask->text);
+        buf_append_char(&ask->text, '\n');
     }
     return true;
 }

@@ -13,7 +13,7 @@ void client_command_pause(struct local_call *call);  /* PAUSE, UNPAUSE */
 void client_command_unblock(struct local_call *call);
 void client_command_reply(struct local_call *call);
 
-/* A client as CLIENT LIST shows it, with the end of its line. */
+/* A client as CLIENT LIST shows it, without a line end. */
 void client_command_describe(const struct client *c, struct buf *out);
 
 #endif

@@ -30,7 +30,31 @@ start_server {tags {clients}} {
         set fields {}
         foreach pair [split [string trim [r client info]]] { lappend fields [lindex [split $pair =] 0] }
         set fields
-    } {id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free argv-mem multi-mem rbs rbp obl oll omem tot-mem events cmd user redir resp lib-name lib-ver} {since:7.2}
+    } {id addr laddr fd name age idle flags db sub psub ssub multi watch qbuf qbuf-free argv-mem multi-mem rbs rbp obl oll omem omem-shared omem-unshared tot-mem events cmd user redir resp lib-name lib-ver io-thread tot-net-in tot-net-out tot-cmds read-events avg-pipeline-len-sum avg-pipeline-len-cnt} {since:8.8}
+
+    test "tot-cmds counts a blocked command once it is answered" {
+        set rd [named counted]
+        set before [field_of counted tot-cmds]
+        $rd blpop jobs 0
+        wait_for_blocked_client
+        assert_equal $before [field_of counted tot-cmds]
+        r rpush jobs a
+        $rd read
+        assert_equal [expr {$before + 1}] [field_of counted tot-cmds]
+        $rd close
+    } {0} {since:8.2 external:skip}
+
+    test "An unread reply shares its value until the key is deleted" {
+        set rd [named slow]
+        r setrange long 20000000 x
+        $rd get long
+        wait_for_condition 500 10 { [field_of slow omem-shared] > 0 } else { fail "no output is shared" }
+        assert_equal 0 [field_of slow omem-unshared]
+        r del long
+        wait_for_condition 500 10 { [field_of slow omem-unshared] > 0 } else { fail "the value is still shared" }
+        $rd close
+        wait_gone slow
+    } {} {torc external:skip cold:measures}
 
     test "LIST by type and by numbers" {
         set rd [named subscriber]
