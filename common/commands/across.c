@@ -49,7 +49,7 @@ void command_each_key(const struct command_words *c, int databases,
     const struct command_spec *spec = c->spec;
     struct key_refs keys;
     key_refs_init(&keys);
-    /* A command may run although a key spec finds nothing, as PFMERGE does with a destination alone. */
+    /* A malformed command still runs, and its handler may open the first key. */
     if (command_keys(spec, c->argv, c->argc, &keys) == KEYS_INVALID && spec->first_key > 0 &&
         spec->first_key < c->argc)
         keys.refs[keys.count++] = (struct key_position){spec->first_key, spec->key_specs[0].flags, 0};

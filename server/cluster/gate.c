@@ -93,7 +93,7 @@ static const char *take_command(const struct cluster *c, const struct database *
         for (int i = 0; i < keys.count && error == NULL; i++)
             error = take_slot(c, slot_of(db, spec, argv[keys.refs[i].pos]), slots);
     } else if (spec->first_key > 0 && spec->first_key < argc) {
-        /* what no rule finds whole may run all the same: PFMERGE with a destination alone */
+        /* A malformed command still runs, and its handler may open the first key. */
         error = take_slot(c, slot_of(db, spec, argv[spec->first_key]), slots);
     }
     key_refs_deinit(&keys);

@@ -417,9 +417,10 @@ static void script_field_times(struct generator *g, unsigned session, const stru
 }
 
 /* What COMMAND GETKEYS is asked about: of a number of keys, 7.0 looks at 32 bits; of one that is none, it
- * puts the destination behind the others. */
+ * puts the destination behind the others. Only Redis 8 finds the key of a PFMERGE without sources. */
 static void tame_key_counts(struct args *a) {
     const struct command_spec *spec = command_lookup(a->argv[0].ptr, a->argv[0].len);
+    if (a->argc == 2 && slice_is(a->argv[0], "pfmerge")) a->argv[a->argc++] = a->argv[1];
     for (int i = 0; spec && i < spec->key_spec_count; i++) {
         const struct command_key_spec *key = &spec->key_specs[i];
         int at = key->at + key->count_at;
@@ -461,8 +462,8 @@ static void script(struct generator *g, unsigned session, const struct command_s
         struct slice saved[ARGS_MAX];
         generate_command(g, rule_of(other)->generate == GENERATE_FORMS ? spec : other, a);
         if (a->argc < 2) args_add_str(a, "x"); /* 7.0 asks for one argument at least */
-        int argc = a->argc < ARGS_MAX - 2 ? a->argc : ARGS_MAX - 2;
         tame_key_counts(a);
+        int argc = a->argc < ARGS_MAX - 2 ? a->argc : ARGS_MAX - 2;
         for (int i = 2; i < a->argc; i++) /* before 8.10, Redis takes such a destination for an option */
             if (slice_is(a->argv[i - 1], "store") && slice_is(a->argv[i], "store")) a->argv[i] = SLICE("x");
         memcpy(saved, a->argv, (size_t)argc * sizeof *saved);

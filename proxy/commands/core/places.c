@@ -47,7 +47,7 @@ struct places places_of(struct client *c, const struct command_spec *spec, const
         return (struct places){subscriptions_publish_place(c->servers, argv[1], transaction_queues(c)),
                                false};
     if (command_keys_options(spec, argv, argc, KEYS_WITH_NOT_KEYS, keys) != KEYS_OK || keys->count == 0) {
-        /* PFMERGE of a destination alone has keys that no rule finds: the first one is a key all the same. */
+        /* A malformed command goes to the shard of its first key. */
         int first = spec->route_kind == ROUTE_KIND_CHANNEL ? 1 : spec->first_key;
         if (first > 0 && first < argc) p.first = places_of_key(c, spec, argv[first]);
         return p;
