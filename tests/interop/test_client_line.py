@@ -22,7 +22,7 @@ def connect(node):
 
 
 def fields(line):
-    return dict(field.split("=") for field in line.split())
+    return dict(field.split("=") for field in line.removeprefix("txt:").split())
 
 
 def line_of(observer, client_id):
