@@ -2,7 +2,10 @@
 #ifndef TORC_EXEC_SLOW_CALLS_H
 #define TORC_EXEC_SLOW_CALLS_H
 
-#include "server/exec/exec.h"
+#include <stdint.h>
+
+struct command_spec;
+struct exec;
 
 void exec_count_slow(struct exec *x, const struct command_spec *spec, int64_t took_us);
 
