@@ -208,6 +208,8 @@ struct exec_stats {
 const struct exec_stats *exec_stats(const struct exec *x);
 void exec_count_error(struct exec *x,
                       const char *code); /* errors that no command replied (protocol, rejected) */
+/* A call has entered the slow log. */
+void exec_count_slow(struct exec *x, const struct command_spec *spec, int64_t took_us);
 void exec_reset_stats(void *self);
 /* Time spent in commands since the last reset. */
 uint64_t exec_commands_us(const struct exec *x);

@@ -3,7 +3,6 @@
 #include "common/base/num.h"
 #include "common/base/version.h"
 #include "server/exec/exec_int.h"
-#include "server/exec/slow_calls.h"
 #include "server/keyspace/request/task.h"
 
 /* As Redis: beyond this many different codes something is wrong with the errors, not with the clients. */

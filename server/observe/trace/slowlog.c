@@ -18,7 +18,6 @@
 #include "common/io/io_stream.h"
 #include "common/protocol/verbs.h"
 #include "server/commands/support/help.h"
-#include "server/exec/slow_calls.h"
 #include "server/net/callers.h"
 #include "server/net/net.h"
 #include "server/observe/trace/redact.h"
