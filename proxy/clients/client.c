@@ -607,7 +607,6 @@ static void on_sent(struct io_stream *s, size_t bytes, int error) {
         return;
     }
     c->thread->stats.bytes_out += bytes;
-    c->traffic.sent_bytes += bytes;
     c->flags &= ~(uint32_t)CLIENT_SENDS_AHEAD;
     if (outlet_on_sent(&c->out, bytes) || (c->flags & (CLIENT_CLOSE_WHEN_SENT | CLIENT_EOF)))
         client_touch_output(c);
