@@ -4,6 +4,7 @@
 #include "server/script/lua/frozen.h"
 #include "server/script/lua/source.h"
 #include "server/script/lua/text.h"
+#include "server/script/lua/traversal.h"
 #include "server/script/lua/vm.h"
 #include <luajit-2.1/luajit.h>
 
@@ -31,7 +32,7 @@ static int base_getmetatable(lua_State *L) {
             lua_pushvalue(L, lua_upvalueindex(2));
         else
             lua_pushnil(L);
-    } else if (!lua_getmetatable(L, 1)) {
+    } else if (!traversal_get_metatable(L, 1)) {
         lua_pushnil(L);
     } else {
         luaL_getmetafield(L, 1, "__metatable");
@@ -65,20 +66,29 @@ static int base_rawget(lua_State *L) {
 }
 
 static int base_rawset(lua_State *L) {
-    frozen_check(L, table_operands(L, 3, 3));
+    if (lua_getmetatable(L, table_operands(L, 3, 3))) {
+        lua_pop(L, 1);
+        frozen_check(L, 1);
+        traversal_announce(L, 1, 2);
+    }
     lua_rawset(L, 1);
     return 1;
 }
 
 static int base_next(lua_State *L) {
-    int results = 1 + lua_next(L, readable(L, table_operands(L, 1, 2)));
-    if (results == 1) lua_pushnil(L);
-    return results;
+    luaL_checktype(L, 1, LUA_TTABLE);
+    if (lua_gettop(L) != 2) lua_settop(L, 2);
+    if (traversal_next(L, 1)) return 2;
+    lua_pushnil(L);
+    return 1;
 }
 
-/* Upvalues: LuaJIT's `next`, with which loops are fastest, and ours, which sees through views. */
+/* Upvalues: LuaJIT's `next`, with which loops over arrays are fastest, and ours. */
 static int base_pairs(lua_State *L) {
-    lua_pushvalue(L, lua_upvalueindex(1 + frozen_is(L, table_operands(L, 1, 1))));
+    luaL_checktype(L, 1, LUA_TTABLE);
+    bool is_array = vm_is_array(L, 1);
+    if (!is_array) traversal_prepare(L, 1);
+    lua_pushvalue(L, lua_upvalueindex(is_array ? 1 : 2));
     lua_pushvalue(L, 1);
     lua_pushnil(L);
     return 3;

@@ -1,7 +1,8 @@
-/* Replacements for the table functions that bypass metatables when writing, and for sort, which can run
- * long. */
+/* Replacements for the table functions that bypass metatables when writing, for sort, which can run long,
+ * and for foreach, which needs the order of `next`. */
 #include "server/script/lib/libraries.h"
 #include "server/script/lua/frozen.h"
+#include "server/script/lua/traversal.h"
 #include "server/script/lua/vm.h"
 
 #define SORT_AT_ONCE       20000             /* elements that are sorted without interruption: about 5 ms */
@@ -23,19 +24,28 @@ static inline int list_length(lua_State *L) {
     return (int)lua_objlen(L, 1);
 }
 
+/* Call before raw writes to the list's indexes from `first` to `last`. */
+static inline void prepare_writes(lua_State *L, int first, int last) {
+    if (likely(!lua_getmetatable(L, 1))) return;
+    lua_pop(L, 1);
+    frozen_check(L, 1);
+    traversal_announce_range(L, 1, first, last);
+}
+
 static int table_insert(lua_State *L) {
     int after = (int)(list_length(L) + 1LL), argc = lua_gettop(L);
-    frozen_check(L, 1);
     if (argc < 2 || argc > 3) return luaL_error(L, "wrong number of arguments to 'insert'");
     int goal = argc == 3 ? luaL_checkint(L, 2) : after;
-    fill_gap(L, goal < after ? after : goal, goal);
+    int gap = goal < after ? after : goal;
+    prepare_writes(L, goal, gap);
+    fill_gap(L, gap, goal);
     return 0;
 }
 
-/* A read-only view is empty, so it needs no check. */
 static int table_remove(lua_State *L) {
     int last = list_length(L), gap = luaL_optint(L, 2, last);
     if (gap < 1 || gap > last) return 0;
+    if (gap < last) prepare_writes(L, gap, last); /* values may move into holes */
     lua_rawgeti(L, 1, gap);
     lua_pushnil(L);
     fill_gap(L, gap, last);
@@ -60,16 +70,36 @@ static bool is_slow_to_sort(lua_State *L) {
  * interrupted. */
 static int table_sort(lua_State *L) {
     luaL_checktype(L, 1, LUA_TTABLE);
-    if (!lua_isnoneornil(L, 2)) luaL_checktype(L, 2, LUA_TFUNCTION);
+    bool has_comparison = !lua_isnoneornil(L, 2);
+    if (has_comparison) luaL_checktype(L, 2, LUA_TFUNCTION);
     lua_settop(L, 2);
-    if (lua_isnil(L, 2) && is_slow_to_sort(L)) {
+    if (!has_comparison && is_slow_to_sort(L)) {
         lua_pushvalue(L, lua_upvalueindex(2));
         lua_replace(L, 2);
+    }
+    if (unlikely(lua_getmetatable(L, 1))) { /* values may move into holes */
+        lua_pop(L, 1);
+        traversal_announce_range(L, 1, 1, (int)lua_objlen(L, 1));
     }
     vm_check_stack(L);
     lua_pushvalue(L, lua_upvalueindex(1));
     lua_insert(L, 1);
     lua_call(L, 2, 0);
+    return 0;
+}
+
+static int table_foreach(lua_State *L) {
+    luaL_checktype(L, 1, LUA_TTABLE);
+    luaL_checktype(L, 2, LUA_TFUNCTION);
+    vm_check_stack(L);
+    for (lua_pushnil(L); traversal_next(L, 1); lua_pop(L, 2)) {
+        vm_tick(L);
+        lua_pushvalue(L, 2);
+        lua_pushvalue(L, -3);
+        lua_pushvalue(L, -3);
+        lua_call(L, 2, 1);
+        if (!lua_isnil(L, -1)) return 1;
+    }
     return 0;
 }
 
@@ -79,8 +109,11 @@ static int table_setn(lua_State *L) {
 }
 
 void lib_table_open(lua_State *L) {
-    static const luaL_Reg functions[] = {
-        {"insert", table_insert}, {"remove", table_remove}, {"setn", table_setn}, {NULL, NULL}};
+    static const luaL_Reg functions[] = {{"insert", table_insert},
+                                         {"remove", table_remove},
+                                         {"foreach", table_foreach},
+                                         {"setn", table_setn},
+                                         {NULL, NULL}};
     luaL_register(L, NULL, functions);
     lua_getfield(L, LUA_GLOBALSINDEX, "table");
     lua_getfield(L, -1, "sort");

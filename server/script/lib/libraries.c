@@ -11,7 +11,7 @@
 static const char *const base_names[] = {"assert", "error", "gcinfo", "ipairs",   "rawequal",
                                          "select", "type",  "unpack", "_VERSION", NULL};
 static const char *const string_names[] = {"char", "dump", "len", "lower", "reverse", "upper", NULL};
-static const char *const table_names[] = {"concat", "foreach", "foreachi", "getn", "maxn", NULL};
+static const char *const table_names[] = {"concat", "foreachi", "getn", "maxn", NULL};
 static const char *const math_names[] = {"abs",   "acos",  "asin", "atan",  "atan2", "ceil",  "cos",
                                          "cosh",  "deg",   "exp",  "floor", "fmod",  "frexp", "huge",
                                          "ldexp", "log10", "max",  "min",   "modf",  "pi",    "pow",

@@ -3,8 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SORTED_MAX 65536 /* larger tables would take too long to sort, and keep LuaJIT's order */
-
 /* Lua 5.1's string hash: it samples at most 32 characters, starting from the end. */
 static uint32_t hash_text(const char *text, size_t len) {
     uint32_t hash = (uint32_t)len;
@@ -38,7 +36,7 @@ void order_keys(lua_State *L, struct order_key *keys) {
             texts++;
         }
     }
-    if (count < 2 || count > SORTED_MAX) return;
+    if (count < 2) return;
     uint32_t places = 1;
     while (places < texts)
         places *= 2;

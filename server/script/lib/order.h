@@ -8,6 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#define ORDER_KEYS_MAX 65536 /* more keys would take too long to sort without an interruption */
+
 struct order_key {
     const char *text; /* NULL: a number */
     size_t len;

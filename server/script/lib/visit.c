@@ -1,5 +1,6 @@
 /* See visit.h. The Lua stack holds each entered table, and above a map the key of its current entry. */
 #include "server/script/lib/visit.h"
+#include "server/script/lua/traversal.h"
 #include "server/script/lua/vm.h"
 #include <limits.h>
 
@@ -54,7 +55,7 @@ void visit_enter_array(struct visit *v, int length) {
 }
 
 void visit_enter_map(struct visit *v, struct visit_survey survey) {
-    bool has_order = survey.other_type == LUA_TNIL;
+    bool has_order = survey.other_type == LUA_TNIL && survey.keys <= ORDER_KEYS_MAX;
     enter(v, has_order ? VISIT_BY_ORDER : VISIT_BY_NEXT, 2 * (size_t)survey.keys);
     if (has_order) {
         size_t bytes = (size_t)survey.keys * sizeof(struct order_key);
@@ -87,11 +88,11 @@ enum visit_step visit_next(struct visit *v) {
     }
     if (step % 2) {
         if (v->level.method == VISIT_BY_ORDER)
-            lua_rawget(L, -2); /* otherwise lua_next has pushed the value */
+            lua_rawget(L, -2); /* otherwise the traversal has pushed the value */
         return VISIT_VALUE;
     }
     if (v->level.method == VISIT_BY_NEXT) {
-        bool has_entry = lua_next(L, -2);
+        bool has_entry = traversal_next(L, lua_gettop(L) - 1);
         must(has_entry);
         lua_pushvalue(L, -2);
         return VISIT_KEY;

@@ -19,7 +19,7 @@ static int on_newindex(lua_State *L) {
 
 void frozen_make(lua_State *L) {
     int inside = lua_gettop(L);
-    lua_createtable(L, 0, 0);
+    lua_createtable(L, 0, 1); /* with a hash part, so that vm_is_array rules out a view */
     lua_createtable(L, 0, 4);
     lua_pushvalue(L, inside);
     lua_setfield(L, -2, "__index");

@@ -2,6 +2,7 @@
 #include "server/script/lua/upvalues.h"
 #include "common/base/hash.h"
 #include "common/base/map.h"
+#include "server/script/lua/traversal.h"
 
 #define PENDING_MAX         1024 /* values on the stack; a function that reaches more is taken to hold data */
 #define DIGEST_VALUES_MAX   256
@@ -66,7 +67,7 @@ static bool push_parts(lua_State *L, struct map *seen) {
             i++;
         return lua_isfunction(L, at);
     }
-    lua_getmetatable(L, at);
+    traversal_get_metatable(L, at);
     for (lua_pushnil(L); lua_next(L, at); lua_pushvalue(L, -2))
         if (lua_gettop(L) - at > DIGEST_VALUES_MAX) return false;
     return true;

@@ -7,7 +7,6 @@
 #include "server/script/lua/vm.h"
 #include "common/base/mem.h"
 #include <luajit-2.1/luajit.h>
-#include <string.h>
 
 /* --- memory --- */
 
@@ -133,6 +132,19 @@ static int on_panic(lua_State *L) {
     panic("Lua: %s", text ? text : "an error without a message");
 }
 
+/* The offset depends on the size of LuaJIT's references, and counts only if sample tables confirm it. */
+static size_t find_hash_mask(const struct vm *vm) {
+    size_t offset = vm->builtin_allocate || sizeof(void *) == 4 ? 28 : 52;
+    for (int slots = 0; slots <= 8; slots += 4) {
+        uint32_t mask;
+        lua_createtable(vm->L, 2, slots);
+        memcpy(&mask, (const char *)lua_topointer(vm->L, -1) + offset, sizeof(mask));
+        lua_pop(vm->L, 1);
+        if (mask != (uint32_t)(slots ? slots - 1 : 0)) return 0;
+    }
+    return offset;
+}
+
 struct vm *vm_create(void (*on_interrupt)(void *owner, lua_State *L), void *owner, uint64_t seed,
                      lua_CFunction open) {
     struct vm *vm = mem_zalloc(sizeof(*vm));
@@ -145,6 +157,7 @@ struct vm *vm_create(void (*on_interrupt)(void *owner, lua_State *L), void *owne
         vm_enter(vm);
         lua_atpanic(vm->L, on_panic);
         luaJIT_setmode(vm->L, 0, LUAJIT_MODE_ENGINE | LUAJIT_MODE_OFF);
+        vm->hash_mask_offset = find_hash_mask(vm);
         lua_pushcfunction(vm->L, open); /* out of memory here ends the process, as it does elsewhere */
         if (lua_pcall(vm->L, 0, VM_SLOTS, 0) == 0) return vm;
     }
@@ -174,6 +187,10 @@ static void collect(struct vm *vm) {
 }
 
 void vm_tidy(struct vm *vm) {
+    if (unlikely(vm->traversed != 0)) {
+        luaL_unref(vm->L, LUA_REGISTRYINDEX, vm->traversed);
+        vm->traversed = 0;
+    }
     size_t lasting = vm->charged_tidy - vm->garbage_bytes;
     if (unlikely(vm_needs_collection(vm))) {
         collect(vm);

@@ -9,6 +9,7 @@
 #include <luajit-2.1/lua.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 #ifdef TORC_SANITIZED
 #define VM_STACK_BYTES ((size_t)6 << 20)
@@ -47,6 +48,8 @@ struct vm {
     uint16_t random[3];         /* of math.random */
     lua_Alloc builtin_allocate; /* LuaJIT's allocator, if it accepts no other; else NULL */
     void *builtin_heap;
+    size_t hash_mask_offset; /* of that field in LuaJIT's tables; 0: their layout is unknown */
+    int traversed;           /* the registry's reference to a table of traversal.c, or 0; vm_tidy drops it */
 };
 
 /* `open` creates the globals (see libraries.h) and returns the VM_SLOTS values that stay on the stack.
@@ -60,6 +63,15 @@ static inline struct vm *vm_of(lua_State *L) {
     void *vm;
     lua_getallocf(L, &vm);
     return vm;
+}
+
+/* Whether the table has only an array part, which lua_next visits in ascending order. LuaJIT's API cannot
+ * tell that without visiting every key, so this reads the table's header. False is always a safe answer. */
+static inline bool vm_is_array(lua_State *L, int table) {
+    size_t offset = vm_of(L)->hash_mask_offset;
+    uint32_t hash_mask;
+    memcpy(&hash_mask, (const char *)lua_topointer(L, table) + offset, sizeof(hash_mask));
+    return offset != 0 && hash_mask == 0;
 }
 
 /* Call between scripts: frees the garbage of a large script now, instead of at the expense of later ones.

@@ -4,6 +4,7 @@
 #include "common/base/buf.h"
 #include "common/base/panic.h"
 #include "common/resp/resp_reply.h"
+#include "server/script/lua/traversal.h"
 #include "server/script/lua/vm.h"
 #include <stdlib.h>
 
@@ -199,9 +200,10 @@ static void write_pairs(struct writing *to, bool map) {
     lua_State *L = to->L;
     struct resp_deferred head = resp_deferred(to->w);
     size_t count = 0;
-    for (lua_pushnil(L); lua_next(L, -2); count++) {
+    int table = lua_gettop(L);
+    for (lua_pushnil(L); traversal_next(L, table); count++) {
         check_progress(to);
-        lua_pushvalue(L, -2); /* a copy, since lua_next needs the key unchanged */
+        lua_pushvalue(L, -2); /* a copy, since the traversal needs the key unchanged */
         write_top(to);
         if (map)
             write_top(to);
