@@ -58,13 +58,14 @@ struct scope {
     enum scope_kind kind;
     struct scope *function; /* the innermost one, possibly itself; NULL at the top level */
     bool is_arguments;      /* brackets or a table that call the value before them */
+    bool is_passed;         /* it is, or lies in, the arguments of a call that may run Lua code */
     struct expression expression;
     unsigned conditions, branches; /* `and` and `or` in the expression; `elseif` in the block */
     unsigned gotos;                /* and labels, of a function or the top level */
     size_t return_edit;            /* after the `return` whose expression is being read */
     size_t start_edit;             /* a table's brace, or the start of a vararg function's body */
     struct items items;
-    bool has_parameters, uses_dots, names_arg; /* of a function */
+    bool has_parameters, uses_dots, passes_dots, names_arg; /* of a function */
 };
 
 struct rewriter {
@@ -220,10 +221,14 @@ static void end_table(struct rewriter *r, struct token close) {
 
 /* --- vararg functions --- */
 
+#define TRY_FRESH_STACK "do local r=('')['" REWRITE_STACK_HELPER "']()if r then return r()end end "
+
 /* As in Lua 5.1, `arg` is nil in a function that also uses `...`. */
 static void end_function(struct rewriter *r) {
     struct scope *s = r->top, *outer = s[-1].function;
-    if (!s->names_arg)
+    if (s->passes_dots && s->start_edit != NO_EDIT && (r->rules & REWRITE_STACK))
+        r->edits[s->start_edit].insert = s->names_arg ? TRY_FRESH_STACK "local arg " : TRY_FRESH_STACK;
+    else if (!s->names_arg)
         release_edits(r, &s->start_edit);
     else if (s->start_edit != NO_EDIT)
         r->edits[s->start_edit].insert =
@@ -239,6 +244,7 @@ static void open_scope(struct rewriter *r, enum scope_kind kind) {
     *s = (struct scope){.kind = kind, .return_edit = NO_EDIT, .start_edit = NO_EDIT};
     s->items = (struct items){.unsuitable = true, .constant_edit = NO_EDIT, .comma_edit = NO_EDIT};
     s->function = kind == SCOPE_FUNCTION ? s : s[-1].function;
+    s->is_passed = kind != SCOPE_FUNCTION && s[-1].is_passed;
 }
 
 static void open_bracket(struct rewriter *r, struct token open) {
@@ -256,6 +262,7 @@ static void open_bracket(struct rewriter *r, struct token open) {
         add_operand(&outer->expression, bracket != '(', bracket == '{');
     open_scope(r, bracket == '{' ? SCOPE_TABLE : SCOPE_BRACKETS);
     r->top->is_arguments = call;
+    r->top->is_passed |= call && !outer->expression.one_result;
     if (bracket != '{' || !(r->rules & REWRITE_LISTS)) return;
     /* The parenthesis of a call may not start a line. */
     if (call && memchr(end_of(r->previous), '\n', (size_t)(open.text.ptr - end_of(r->previous)))) return;
@@ -346,6 +353,7 @@ static bool take_token(struct rewriter *r, struct token t) {
         add_operand(e, true, false);
         e->multiple = true;
         if (s->function && s->kind != SCOPE_PARAMETERS) s->function->uses_dots = true;
+        if (s->function && s->is_passed) s->function->passes_dots = true;
         break;
     case TOKEN_AND_OR:
         s->conditions++;

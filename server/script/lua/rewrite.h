@@ -5,10 +5,11 @@
 
 #include "common/base/buf.h"
 
-/* Rewritten code calls two helpers. It finds them among the methods of strings, which are the only values
+/* Rewritten code calls three helpers. It finds them among the methods of strings, which are the only values
  * that code can reach in every environment and cannot shadow. */
-#define REWRITE_LIST_HELPER "(list)" /* returns a table of exactly its arguments */
-#define REWRITE_ARG_HELPER  "(arg)"  /* the same, with their number in the field n */
+#define REWRITE_LIST_HELPER  "(list)"  /* returns a table of exactly its arguments */
+#define REWRITE_ARG_HELPER   "(arg)"   /* the same, with their number in the field n */
+#define REWRITE_STACK_HELPER "(stack)" /* fresh_stack_try */
 
 enum rewrite_rule {
     /* A vararg function gets the local `arg`, which LuaJIT lacks. */
@@ -19,7 +20,9 @@ enum rewrite_rule {
     /* Constructors such as {...} or {1, x, 3} get exactly one slot for each item. With LuaJIT's spare slot,
      * `#` and unpack would stop at a nil in the middle. */
     REWRITE_LISTS = 1 << 2,
-    REWRITE_ALL = REWRITE_ARG | REWRITE_RETURNS | REWRITE_LISTS,
+    /* A function that passes `...` on may run on a fresh stack (fresh_stack.h). Needs REWRITE_ARG. */
+    REWRITE_STACK = 1 << 3,
+    REWRITE_ALL = REWRITE_ARG | REWRITE_RETURNS | REWRITE_LISTS | REWRITE_STACK,
 };
 
 enum rewrite_result {

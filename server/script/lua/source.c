@@ -2,6 +2,7 @@
  *
  *      text ─► rewrite_escapes ─► rewrite_code ─► LuaJIT's parser, in pieces */
 #include "server/script/lua/source.h"
+#include "server/script/lua/fresh_stack.h"
 #include "server/script/lua/rewrite.h"
 
 #define PIECE_BYTES 4096 /* parsed between two checks for an interrupt */
@@ -30,8 +31,10 @@ static int arg_helper(lua_State *L) {
 }
 
 void source_open_helpers(lua_State *L) {
-    static const luaL_Reg helpers[] = {
-        {REWRITE_LIST_HELPER, list_helper}, {REWRITE_ARG_HELPER, arg_helper}, {NULL, NULL}};
+    static const luaL_Reg helpers[] = {{REWRITE_LIST_HELPER, list_helper},
+                                       {REWRITE_ARG_HELPER, arg_helper},
+                                       {REWRITE_STACK_HELPER, fresh_stack_try},
+                                       {NULL, NULL}};
     luaL_register(L, NULL, helpers);
 }
 

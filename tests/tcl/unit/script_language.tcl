@@ -35,6 +35,34 @@ start_server {tags {scripting}} {
         r fcall language 0
     } {4 5}
 
+    test "Thousands of arguments pass through nested vararg calls" {
+        set nest {
+            local object, values = {}, {}
+            for i = 1, 7000 do values[i] = i end
+            function object:nest(depth, last, ...)
+                if depth == 0 then return last(...) end
+                return select(1, self:nest(depth - 1, last, ...))
+            end}
+        assert_equal {7001 7000} [r eval "$nest
+            local function same(...) return ... end
+            return {select('#', object:nest(40, same, nil, unpack(values))), (select(7000, object:nest(10, same, unpack(values))))}" 0]
+        assert_equal 7000 [r eval "$nest return object:nest(10, redis.call, 'rpush', KEYS\[1\], unpack(values))" 1 many]
+        assert_error {WRONGTYPE*} {r eval "$nest return object:nest(10, redis.call, 'sadd', KEYS\[1\], unpack(values))" 1 many}
+        assert_equal 7 [r eval "$nest return select(2, pcall(object.nest, object, 10, function() error({code = 7}) end, unpack(values))).code" 0]
+    }
+
+    test "A recursion takes one of a thousand arguments in each call" {
+        r eval {
+            local function sum(first, ...) return first and first + sum(...) or 0 end
+            return sum(unpack(ARGV))} 0 {*}[lrepeat 1000 2]
+    } 2000
+
+    test "A coroutine yields from a deep call with many arguments" {
+        r eval {
+            local function nest(depth, ...) return depth == 0 and coroutine.yield(select('#', ...)) or (nest(depth - 1, ...)) end
+            return coroutine.wrap(nest)(40, unpack(ARGV))} 0 {*}[lrepeat 1000 2]
+    } 1000
+
     test "Errors keep their line in rewritten code" {
         assert_error "*user_script:4: late*" { r eval "local function f(...)\nreturn {'\\.',\narg, tostring(1)} end\nerror('late')" 0 }
     }

@@ -64,6 +64,13 @@ static void arg_is_declared_where_it_is_named(void **state) {
     assert_string_equal(rewritten("function f(a) return arg end"), "function f(a) return arg end");
 }
 
+static void only_functions_that_pass_their_dots_try_a_fresh_stack(void **state) {
+    assert_non_null(strstr(rewritten("function f(...) g(1, (h(...))) end"), REWRITE_STACK_HELPER));
+    assert_null(strstr(rewritten("function f(...) local a, b = ... g(a) end"), REWRITE_STACK_HELPER));
+    assert_null(strstr(rewritten("function f(...) return redis.call(...) end"), REWRITE_STACK_HELPER));
+    assert_null(strstr(rewritten("g(function(...) return ... end)"), REWRITE_STACK_HELPER));
+}
+
 static void lists_that_may_hold_nil_get_no_spare_slot(void **state) {
     assert_string_equal(rewritten("x = {...}"), "x = " LIST "...))");
     assert_string_equal(rewritten("g{a; f(),}"), "g" LIST "a, f()))");
@@ -108,6 +115,7 @@ int main(void) {
         cmocka_unit_test(other_returns_are_unchanged),
         cmocka_unit_test(only_unknown_escapes_lose_their_backslash),
         cmocka_unit_test(arg_is_declared_where_it_is_named),
+        cmocka_unit_test(only_functions_that_pass_their_dots_try_a_fresh_stack),
         cmocka_unit_test(lists_that_may_hold_nil_get_no_spare_slot),
         cmocka_unit_test(invalid_text_is_survived),
     };
