@@ -141,7 +141,12 @@ static void collect_idle(void *self, struct loop *loop) {
     runner_collect_idle(&s->runner, s->functions.vm, false);
 }
 
+static void reset_stats(void *self) {
+    ((struct scripts *)self)->eval.evicted = 0;
+}
+
 const struct module scripts_module = {
+    .reset_stats = reset_stats,
     .options = scripts_register_options,
     .bind = bind_commands,
     .needs_ticks = has_much_garbage,

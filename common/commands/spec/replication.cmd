@@ -277,7 +277,6 @@ WAITAOF 4
   summary     Wait until this connection's writes are on disk, here and on replicas
   since       7.2.0
   group       generic
-  flags       noscript
   acl         connection
   tips        request_policy:all_shards response_policy:agg_min
   complexity  O(1)

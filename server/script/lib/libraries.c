@@ -2,7 +2,7 @@
  *
  *      LuaJIT's globals ── allow-list ──► our table of globals ── read-only view ──► scripts
  *
- * The allowed names are those of Redis 7.2: a global that Redis lacks does not exist here either. */
+ * The allowed names are those of Redis 8.8: a global that Redis lacks does not exist here either. */
 #include "server/script/lib/libraries.h"
 #include "server/script/lua/frozen.h"
 #include "server/script/lua/source.h"

@@ -811,6 +811,8 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     s->db = call->session->db;
     s->db_index = call->session->db_index;
     s->user = call->session->user;
+    s->wait_position = call->session->wait_position; /* WAIT and WAITAOF count the caller's earlier writes */
+    s->stream_position = call->session->stream_position;
     s->key_share = call->session->key_share;
     if (s->key_share != KEY_SHARE_UNKNOWN)
         r->rules = (struct shard_rules){.exec = r->parts.exec,

@@ -213,9 +213,19 @@ start_server {tags {scripting}} {
             {eval {return redis.call('bzpopmin','none{t}',0)} 0}          {}
             {eval {return redis.call('blmove','none{t}','other{t}','left','left',0)} 0}     {}
             {eval {return redis.call('wait',1,0)} 0}                            0
-            {eval {return redis.call('xread','block',0,'streams','none{t}','$')} 0}   {-ERR xread command is not allowed with BLOCK option from scripts*}
         }
     } {} {since:7.2}
+
+    test "Stream reads with BLOCK do not block in a script" {
+        r del s{t}
+        r xgroup create s{t} g 0 mkstream
+        set read {return redis.call('xread','block',0,'streams',KEYS[1],'0')}
+        set read_group {return redis.call('xreadgroup','group','g','c','block',0,'streams',KEYS[1],'>')}
+        assert_equal {{} {}} [list [r eval $read 1 s{t}] [r eval $read_group 1 s{t}]]
+        r xadd s{t} 1-1 f v
+        assert_equal {{1-1 {f v}}} [lindex [r eval $read 1 s{t}] 0 1]
+        assert_equal {{1-1 {f v}}} [lindex [r eval $read_group 1 s{t}] 0 1]
+    } {} {since:8.0}
 
     test "Time is frozen during a script" {
         r eval {
@@ -269,4 +279,28 @@ start_server {tags {scripting external:skip}} {
         }
         close_replication_stream $repl
     } {} {needs:repl}
+}
+
+start_server {tags {scripting external:skip since:8.0}} {
+    test "WAITAOF does not block in a script" {
+        r eval {return redis.call('waitaof', 0, 1, 0)} 0
+    } {0 0}
+
+    test "WAITAOF in a script counts the caller's earlier writes" {
+        r config set appendfsync no appendonly yes
+        waitForBgrewriteaof r
+        r set k v
+        assert_equal {0 0} [r eval {return redis.call('waitaof', 1, 0, 0)} 0]
+        r config set appendfsync always
+        r set k w
+        r eval {return redis.call('waitaof', 1, 0, 0)} 0
+    } {1 0} torc
+
+    test "CONFIG RESETSTAT resets the count of evicted scripts" {
+        r script flush
+        for {set i 0} {$i <= 500} {incr i} { r eval "return $i" 0 }
+        assert_equal 1 [s evicted_scripts]
+        r config resetstat
+        s evicted_scripts
+    } 0
 }

@@ -103,11 +103,6 @@ static bool parse_read_options(struct call *call, struct read_request *r) {
         struct slice word = call->argv[i];
         bool more = i + 1 < call->argc;
         if (more && slice_is(word, "block")) {
-            if (call->flags & CALL_IN_SCRIPT) {
-                resp_errorf(call->reply, "ERR %.*s command is not allowed with BLOCK option from scripts",
-                            slice_shown(call->argv[0]), call->argv[0].ptr);
-                return false;
-            }
             r->blocks = true;
             if (!call_block_milliseconds(call, ++i, &r->until_ms)) return false;
         } else if (more && slice_is(word, "count")) {
