@@ -101,6 +101,10 @@ start_server {tags {scripting}} {
         return select(2, pcall(next, t, 'b'))
     } {*invalid key to 'next'}
 
+    test "An array is recognised, and gets LuaJIT's faster iterator" {
+        r eval {return {pairs({1, 2}) ~= next, pairs({1, 2, a = 1}) == next}} 0
+    } {1 1} torc
+
     test "A traversal leaves no trace on its table" {
         assert_equal {nil 7} [r eval {
             local t = {a = 1}
