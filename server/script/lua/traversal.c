@@ -7,7 +7,8 @@
  * metatable, the holder is kept in the VM's `traversed`, until a traversal of that table begins or ends.
  *
  * Cleared keys leave the index when a traversal meets them. The order of two keys never changes, so a
- * traversal can continue in a newer index, even from a cleared key. */
+ * traversal can continue in a newer index, even from a cleared key. It skips keys that were added after it
+ * began, or a loop that derives a higher key from each key would never end. */
 #include "server/script/lua/traversal.h"
 #include "server/script/lua/frozen.h"
 #include "server/script/lua/key_index.h"
@@ -60,8 +61,9 @@ void traversal_announce(lua_State *L, int table, int key) {
         lua_rawseti(L, -2, (int)index->ids_used + 1);
         key_index_add(index, added);
     } else if (is_new) { /* the next traversal builds a larger index */
+        index->is_stale = true;
         lua_pushnil(L);
-        lua_setmetatable(L, table);
+        lua_setfield(L, -2, "__newindex");
     }
     lua_pop(L, 1);
 }
@@ -135,7 +137,7 @@ static struct key_index *push_holder(lua_State *L, int table) {
     return index;
 }
 
-/* For a table without a metatable. Pushes the holder. */
+/* For a table without a metatable of its own. Pushes the holder. */
 static struct key_index *attach_holder(lua_State *L, int table) {
     struct key_index *index = push_holder(L, table);
     lua_pushcfunction(L, on_new_key);
@@ -157,8 +159,8 @@ void traversal_prepare(lua_State *L, int table) {
 
 /* Pushes the holder of a table that has no hidden metatable. Returns NULL and pushes nothing if a search for
  * the lowest key is cheaper, as when a script only asks whether the table is empty. */
-static struct key_index *push_other_holder(lua_State *L, int table, bool begins) {
-    bool is_plain = !has_metatable(L, table);
+static struct key_index *push_other_holder(lua_State *L, int table) {
+    bool begins = lua_isnil(L, -1), is_plain = !has_metatable(L, table);
     recall(L, table);
     int entry = lua_type(L, -1);
     if (!is_plain && !begins && entry == LUA_TTABLE) return index_in(L);
@@ -197,22 +199,40 @@ static int step_to_lowest(lua_State *L, int table) {
     return 1;
 }
 
-/* Returns the id after which a traversal continues from the key below the holder. */
-static uint32_t find_place(lua_State *L, int table, const struct key_index *index) {
+/* Whether the key below the holder is the one that the last step has returned. */
+static bool is_latest(lua_State *L, const struct key_index *index) {
     lua_rawgeti(L, -1, (int)index->latest);
-    bool is_latest = lua_rawequal(L, -1, -3);
+    bool is_equal = lua_rawequal(L, -1, -3);
     lua_pop(L, 1);
-    if (is_latest) return index->latest;
+    return is_equal;
+}
+
+/* Begins a traversal after the key below the holder. Replaces a stale holder, and returns the index. */
+static struct key_index *begin_at_key(lua_State *L, int table, struct key_index *index) {
+    if (index->is_stale) {
+        lua_pop(L, 1);
+        index = attach_holder(L, table);
+    }
+    index->ids_visited = index->ids_used;
+    index->latest = 0;
+    if (lua_isnil(L, -2)) return index;
     lua_pushvalue(L, -2);
     if (lua_next(L, table)) lua_pop(L, 2); /* raises the error for a key that the table never had */
     struct table_key key = table_key_at(L, -2);
-    return key_index_floor(index, &key);
+    index->latest = key_index_floor(index, &key);
+    return index;
 }
 
 /* Also pops the holder, which is above the key. */
-static int step_in_index(lua_State *L, int table, struct key_index *index, bool begins) {
-    uint32_t before = begins ? 0 : find_place(L, table, index);
+static int step_in_index(lua_State *L, int table, struct key_index *index) {
+    if (!is_latest(L, index)) index = begin_at_key(L, table, index);
+    uint32_t before = index->latest;
+    index->latest = 0;
     for (uint32_t id; (id = index->nodes[before].next) != 0; vm_tick(L)) {
+        if (id > index->ids_visited) {
+            before = id;
+            continue;
+        }
         lua_rawgeti(L, -1, (int)id);
         lua_copy(L, -1, -3);
         lua_rawget(L, table);
@@ -238,13 +258,12 @@ static int step_in_view(lua_State *L, int view) {
 }
 
 int traversal_next_sorted(lua_State *L, int table) {
-    bool begins = lua_isnil(L, -1);
     struct key_index *index = push_hidden(L, table);
-    if (index) return step_in_index(L, table, index, begins);
+    if (index) return step_in_index(L, table, index);
     if (frozen_is(L, table)) return step_in_view(L, table);
-    index = push_other_holder(L, table, begins);
+    index = push_other_holder(L, table);
     if (index == NULL) return step_to_lowest(L, table);
-    if (step_in_index(L, table, index, begins)) return 1;
+    if (step_in_index(L, table, index)) return 1;
     lua_pushnil(L); /* the holder must not keep the keys of a weak table alive */
     remember(L, table);
     return 0;

@@ -65,6 +65,16 @@ start_server {tags {scripting}} {
         return {count(a), count(b), count(c), count(d), count(e)}
     } {10 10 10 8 9}
 
+    eval_with_tables "A loop that adds a key for each key ends" {
+        local t, visits = new(), 0
+        for i = 1, 100 do t['k' .. i] = i end
+        for k, v in pairs(t) do
+            t[k .. '_copy'], visits = v, visits + 1
+            if visits == 1000 then break end
+        end
+        return visits <= 101
+    } 1 torc
+
     eval_with_tables "Random changes between partial traversals keep the order" {
         math.randomseed(1)
         local t, present = new(), {}
