@@ -462,7 +462,7 @@ static bool run_debugger_command(struct debugger *d, const struct slice *argv, i
             caller = output_frame(d, "From", caller);
     } else if (is(word, "eval") && argc > 1) {
         evaluate(d, argv, argc);
-    } else if (is(word, "redis") && argc > 1) {
+    } else if ((is(word, "redis") || slice_is(word, "server")) && argc > 1) {
         run_redis(d, argv, argc);
     } else if (is(word, "maxlen")) {
         if (argc > 1) {
