@@ -5,8 +5,9 @@
 
 #define MANY_ARGUMENTS 64 /* a call with fewer is not worth the estimate */
 #define CROWDED_SLOTS                                                                                        \
-    24000              /* leaves space for an estimate that is too low, and for a copy of the arguments */
-#define FRESH_LEVELS 3 /* on a fresh stack: run_moved_call, the function, and fresh_stack_try */
+    24000                  /* leaves space for an estimate that is too low, and for a copy of the arguments */
+#define CALLS_MAX    20000 /* on all crowded stacks, as in Redis; it ends an endless recursion */
+#define FRESH_LEVELS 3     /* on a fresh stack: run_moved_call, the function, and fresh_stack_try */
 
 /* Runs on the fresh stack. The argument is the old one, which holds the call above its first slot. */
 static int run_moved_call(lua_State *fresh) {
@@ -41,15 +42,19 @@ int fresh_stack_try(lua_State *L) {
     if (likely(!lua_getstack(L, 1, &call) || !lua_getlocal(L, &call, -MANY_ARGUMENTS))) return 0;
     if (lua_isyieldable(L)) return 0; /* a coroutine could not yield from another stack */
     lua_settop(L, 1);
-    int count = push_call(L, &call);
-    if (!lua_getstack(L, FRESH_LEVELS + CROWDED_SLOTS / count, &outer)) return 0;
+    struct vm *vm = vm_of(L);
+    int depth = FRESH_LEVELS + CROWDED_SLOTS / push_call(L, &call);
+    if (vm->crowded_calls + depth > CALLS_MAX || !lua_getstack(L, depth, &outer)) return 0;
     vm_check_stack(L);
     lua_State *fresh = lua_newthread(L);
     lua_replace(L, 1);
     lua_pushcfunction(L, run_moved_call);
     lua_pushlightuserdata(L, L);
     lua_xmove(L, fresh, 2);
-    if (lua_pcall(fresh, 1, LUA_MULTRET, 0) != 0) {
+    vm->crowded_calls += depth;
+    int status = lua_pcall(fresh, 1, LUA_MULTRET, 0);
+    vm->crowded_calls -= depth;
+    if (status != 0) {
         lua_xmove(fresh, L, 1);
         return lua_error(L);
     }

@@ -48,6 +48,7 @@ struct vm {
     uint16_t random[3];         /* of math.random */
     lua_Alloc builtin_allocate; /* LuaJIT's allocator, if it accepts no other; else NULL */
     void *builtin_heap;
+    int crowded_calls;       /* on the stacks that fresh_stack.c has left */
     size_t hash_mask_offset; /* of that field in LuaJIT's tables; 0: their layout is unknown */
     int traversed;           /* the registry's reference to a table of traversal.c, or 0; vm_tidy drops it */
 };

@@ -57,6 +57,10 @@ start_server {tags {scripting}} {
             return sum(unpack(ARGV))} 0 {*}[lrepeat 1000 2]
     } 2000
 
+    test "An endless recursion with many arguments overflows the stack" {
+        assert_error {*stack overflow*} {r eval {local function f(...) return 1 + f(...) end return f(unpack({}, 1, 70))} 0}
+    }
+
     test "A coroutine yields from a deep call with many arguments" {
         r eval {
             local function nest(depth, ...) return depth == 0 and coroutine.yield(select('#', ...)) or (nest(depth - 1, ...)) end
