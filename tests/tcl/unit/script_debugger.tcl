@@ -36,14 +36,13 @@ start_server {tags {scripting}} {
     } {2}
 
     test "As in Valkey, server is a second name for the debugger's command redis" {
-        set rd [redis_deferring_client]
-        ask $rd script debug sync
-        ask $rd eval {return 1} 0
+        set rd [debugged {return 1} 0]
         assert_equal {{<redis> get nosuch} {<reply> NULL}} [ask $rd server get nosuch]
         ask $rd continue
         assert_equal 1 [$rd read]
         $rd close
-    } {} {torc}
+        r ping
+    } {PONG} {torc}
 
     test "Other clients are served or get BUSY, and can kill the script" {
         set other [redis_client]
