@@ -6,7 +6,6 @@
  *      stop    files that were deleted are written again from memory
  *              a cache saves a snapshot if its next start will have persistence */
 #include "common/base/panic.h"
-#include "common/base/split.h"
 #include "common/conf/conf_managed.h"
 #include "common/conf/conf_posix.h"
 #include "server/memory/lending/lending.h"
@@ -46,7 +45,7 @@ static void note_file(void *owner, const char *path) {
     if (p->depth++ > CONF_INCLUDE_DEPTH_MAX || !conf_file_read(&conf_posix_files, path, &text, &absent, &err))
         buf_clear(&text);
     for (struct slice rest = conf_file_text(&text); rest.len;) {
-        if (!conf_line_split(slice_take_until(&rest, '\n'), &line)) continue;
+        if (!conf_line_split(conf_take_line(&rest), &line)) continue;
         if (line.count >= 2) note_option(p, line.word[0], line.word[1]);
         if (line.count == 2 && slice_is(line.word[0], "include"))
             conf_posix_files.glob(NULL, line.word[1].ptr, note_file, p, &err);

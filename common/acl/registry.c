@@ -164,7 +164,7 @@ bool acl_registry_load(struct acl_registry *r, void *by, struct buf *error) {
     if (!ok)
         buf_printf(error, "Error loading ACLs, opening file '%s': %s", buf_cstr(&path), err.text);
     else
-        ok = users_parse(&users, buf_slice(&text), buf_cstr(&path), r->conf.all_channels, error);
+        ok = users_parse(&users, conf_file_text(&text), buf_cstr(&path), r->conf.all_channels, error);
     if (ok)
         replace(r, &users, by);
     else

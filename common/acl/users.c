@@ -1,6 +1,7 @@
 /* A sorted array of users, and the parser for `user` lines (see users.h). */
 #include "common/acl/users.h"
 #include "common/base/mem.h"
+#include "common/conf/conf_words.h"
 
 /* Binary search: the index at which the name is, or would be inserted. */
 static size_t index_of(const struct users *u, struct slice name, bool *found) {
@@ -241,16 +242,11 @@ static bool parse_line(struct users *u, struct slice line, bool all_channels, st
 bool users_parse(struct users *u, struct slice text, const char *path, bool all_channels,
                  struct buf *errors) {
     if (text.len == 0) return true;
-    const char *at = text.ptr, *end = text.ptr + text.len;
     size_t errors_before = errors->len;
     struct conf_error err;
-    for (int number = 1; at < end; number++) {
-        const char *stop = memchr(at, '\n', (size_t)(end - at));
-        if (stop == NULL) stop = end;
-        if (!parse_line(u, (struct slice){at, (size_t)(stop - at)}, all_channels, &err))
+    for (int number = 1; text.len; number++)
+        if (!parse_line(u, conf_take_line(&text), all_channels, &err))
             buf_printf(errors, "%s:%d: %s. ", path, number, err.text);
-        at = stop + (stop < end);
-    }
     if (errors->len == errors_before && !users_check_roles(u, &err))
         buf_printf(errors, "%s: %s. ", path, err.text);
     return errors->len == errors_before;

@@ -301,12 +301,9 @@ static bool load_line(struct load *load, const struct conf_place *place) {
 static bool load_text(struct load *load, const char *origin, struct slice text) {
     struct conf_place place = {.origin = origin, .number = 1};
     while (text.len) {
-        const char *end = memchr(text.ptr, '\n', text.len);
-        size_t len = end ? (size_t)(end - text.ptr) : text.len;
-        place.line = trim((struct slice){text.ptr, len});
+        place.line = trim(conf_take_line(&text));
         if (!load_line(load, &place)) return false;
         place.number++;
-        text = (struct slice){text.ptr + len + (end != NULL), text.len - len - (end != NULL)};
     }
     return true;
 }

@@ -1,16 +1,16 @@
-/* A password file has one line. Editors and `echo` add a line break, and some a byte-order mark: neither is
- * part of the password. Blanks are. An empty file is an error, because an empty password means none. */
+/* A password file has one line. Editors and `echo` add a line break, blank lines or a byte-order mark: none
+ * is part of the password. Blanks in its own line are. An empty file is an error, because an empty password
+ * means none. */
 #include "common/conf/conf_password.h"
 #include "common/base/mem.h"
+#include "common/conf/conf_words.h"
 
 static bool take_line(struct slice text, const char *path, struct buf *out, struct conf_error *err) {
-    if (text.len && text.ptr[text.len - 1] == '\n') text.len--;
-    if (text.len && text.ptr[text.len - 1] == '\r') text.len--;
-    if (text.len == 0) return conf_fail(err, "the password file %s is empty", path);
-    for (size_t i = 0; i < text.len; i++)
-        if (text.ptr[i] == '\n' || text.ptr[i] == '\r' || text.ptr[i] == '\0')
-            return conf_fail(err, "the password file %s must have one line, without NUL bytes", path);
-    buf_append_slice(out, text);
+    struct slice password = conf_take_line(&text);
+    if (!conf_is_blank(text) || (password.len && memchr(password.ptr, '\0', password.len)))
+        return conf_fail(err, "the password file %s must have one line, without NUL bytes", path);
+    if (password.len == 0) return conf_fail(err, "the password file %s is empty", path);
+    buf_append_slice(out, password);
     return true;
 }
 

@@ -68,7 +68,7 @@ static void add_line(struct rewrite *rw, struct slice text) {
 
 static void read_lines(struct rewrite *rw, struct slice content) {
     while (content.len)
-        add_line(rw, slice_take_until(&content, '\n'));
+        add_line(rw, conf_take_line(&content));
 }
 
 /* --- deciding --- */

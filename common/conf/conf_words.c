@@ -10,7 +10,24 @@
 #include "common/conf/conf_words.h"
 #include "common/base/hex.h"
 #include "common/base/mem.h"
+#include "common/base/split.h"
 #include <ctype.h>
+
+struct slice conf_take_line(struct slice *rest) {
+    struct slice line = {rest->ptr, 0};
+    while (line.len < rest->len && line.ptr[line.len] != '\n' && line.ptr[line.len] != '\r')
+        line.len++;
+    *rest = (struct slice){line.ptr + line.len, rest->len - line.len};
+    slice_take_prefix(rest, "\r");
+    slice_take_prefix(rest, "\n");
+    return line;
+}
+
+bool conf_is_blank(struct slice text) {
+    while (text.len && isspace((unsigned char)text.ptr[text.len - 1]))
+        text.len--;
+    return text.len == 0;
+}
 
 /* Reads an escape that begins at text[*at] (the backslash); leaves *at behind it. */
 static char read_escape(struct slice text, size_t *at) {

@@ -14,6 +14,10 @@ struct conf_line {
     char *bytes; /* owned */
 };
 
+/* Takes a line off *rest, without its line end, which is LF, CRLF or CR. */
+struct slice conf_take_line(struct slice *rest);
+bool conf_is_blank(struct slice text);
+
 /* Cuts a line at white space. "…" knows \n \r \t \b \a \xHH and \ before any other character, '…' knows \'
  * only; the closing quote must end the word. false: quotes do not close (or a NUL byte); nothing to give back
  * then. */

@@ -1,6 +1,5 @@
 /* A relative path begins at the process's folder. The process itself reports invalid `user` lines. */
 #include "ctl/deployment/acl_file.h"
-#include "common/base/split.h"
 #include "common/conf/conf_posix.h"
 #include "common/conf/conf_words.h"
 #include "common/io/io_private_file.h"
@@ -54,7 +53,7 @@ void file_users_read(struct file_users *out, const struct machine *m, const stru
     if (find_path(&all, local->folder, &out->path) &&
         !conf_file_read(&conf_posix_files, buf_cstr(&out->path), &text, &absent, &err))
         buf_printf(&out->error, "%s: %s. ", buf_cstr(&out->path), err.text);
-    (void)users_parse(&out->users, buf_slice(&text), buf_cstr(&out->path), all_channels, &out->error);
+    (void)users_parse(&out->users, conf_file_text(&text), buf_cstr(&out->path), all_channels, &out->error);
     out->names_default = users_find(&out->users, DEFAULT);
     if (!out->names_default) users_import(&out->users, SLICE("user default on nopass ~* &* +@all"));
     if (passwords->count) set_passwords(users_find(&out->users, DEFAULT), passwords);
@@ -100,9 +99,9 @@ bool acl_file_set_passwords(struct machine *m, const struct local_process *local
     const char *slash = strrchr(buf_cstr(&path), '/'), *name = slash + 1;
     buf_append(&folder, path.ptr, slash == path.ptr ? 1 : (size_t)(slash - path.ptr));
     if (io_private_file_read(m->ctl->link.io, buf_cstr(&folder), name, &text) != 0) buf_clear(&text);
-    for (struct slice rest = buf_slice(&text); rest.len;)
-        differs |= copy_line(&m->deployment->passwords[local->kind], all_channels,
-                             slice_take_until(&rest, '\n'), &edited);
+    for (struct slice rest = conf_file_text(&text); rest.len;)
+        differs |=
+            copy_line(&m->deployment->passwords[local->kind], all_channels, conf_take_line(&rest), &edited);
     bool ok =
         !differs || (machine_prepare(m) && machine_write(m, buf_cstr(&folder), name, buf_slice(&edited)));
     if (ok && differs)

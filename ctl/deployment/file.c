@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/conf/conf_posix.h"
+#include "common/conf/conf_words.h"
 #include "common/io/io_stream.h"
 #include "common/sites/zones.h"
 #include "ctl/core/size_text.h"
@@ -19,7 +20,6 @@
 #define ZONE_MAX     63
 #define FOLDER_MAX   2048
 #define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
-#define BOM          "\xef\xbb\xbf"
 
 static const char *const kind_names[PROCESS_KINDS + 1] = {"server", "sentinel", "proxy", NULL};
 
@@ -269,13 +269,11 @@ static bool read_machines(struct reader *r, yaml_node_t *node) {
 
 /* --- passwords, TLS, ports, memory and disk --- */
 
+/* A blank line after the password must not become a second password. */
 static void split_lines(struct slice text, struct texts *out) {
-    if (text.len >= strlen(BOM) && memcmp(text.ptr, BOM, strlen(BOM)) == 0)
-        text = (struct slice){text.ptr + strlen(BOM), text.len - strlen(BOM)};
-    for (size_t from = 0, at = 0; at <= text.len; at++) {
-        if (at < text.len && text.ptr[at] != '\n' && text.ptr[at] != '\r') continue;
-        if (at > from) texts_add(out, (struct slice){text.ptr + from, at - from}, 0);
-        from = at + 1;
+    while (text.len) {
+        struct slice line = conf_take_line(&text);
+        if (out->count ? !conf_is_blank(line) : line.len > 0) texts_add(out, line, 0);
     }
 }
 
@@ -286,7 +284,7 @@ static bool read_passwords(struct reader *r, const yaml_node_t *node, const char
     struct buf content = {0};
     char *path = NULL;
     bool ok = read_named_file(r, node, key, &path, &content);
-    split_lines(buf_slice(&content), passwords);
+    split_lines(conf_file_text(&content), passwords);
     if (ok && strlen(buf_cstr(&content)) != content.len)
         ok = fail(r, line_of(node), "%s has zero bytes; save it as UTF-8, not as UTF-16", path);
     if (ok && passwords->count == 0) ok = fail(r, line_of(node), "%s has no password", path);

@@ -1,7 +1,6 @@
 /* Reads as common/conf/conf_load.c does. Invalid lines are left to the programs, which report them. */
 #include "ctl/deployment/includes.h"
 #include "common/acl/users.h"
-#include "common/base/split.h"
 #include "common/conf/conf_managed.h"
 #include "common/conf/conf_posix.h"
 #include "common/conf/conf_words.h"
@@ -40,7 +39,7 @@ static void add_file(void *owner, const char *path) {
     e->is_complete &=
         ++e->depth <= CONF_INCLUDE_DEPTH_MAX && conf_file_read(&conf_posix_files, path, &text, &absent, &err);
     for (struct slice rest = conf_file_text(&text); rest.len;) {
-        if (!conf_line_split(slice_take_until(&rest, '\n'), &line)) continue;
+        if (!conf_line_split(conf_take_line(&rest), &line)) continue;
         if (line.count && line.word[0].ptr[0] != '#') add_line(e, &line);
         conf_line_deinit(&line);
     }

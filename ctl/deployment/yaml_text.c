@@ -1,4 +1,4 @@
-/* libyaml handles CRLF, a byte order mark and UTF-16, but leaves merge keys to its caller. */
+/* libyaml handles CR, CRLF, a byte order mark and UTF-16, but leaves merge keys to its caller. */
 #include "ctl/deployment/yaml_text.h"
 #include "common/base/panic.h"
 
@@ -24,13 +24,20 @@ __attribute__((format(printf, 3, 4))) static bool fail(struct reader *r, unsigne
 
 /* --- mistakes in the text --- */
 
+/* Whether the byte at `i` is an LF, or a CR that no LF follows. UTF-16 has a zero byte between the two. */
+static bool ends_line(struct slice text, size_t i) {
+    if (text.ptr[i] != '\r') return text.ptr[i] == '\n';
+    i += i + 1 < text.len && text.ptr[i + 1] == '\0' ? 2 : 1;
+    return i >= text.len || text.ptr[i] != '\n';
+}
+
 static bool fail_syntax(struct reader *r, const yaml_parser_t *parser, struct slice text) {
     unsigned line = (unsigned)parser->problem_mark.line + 1, at_line = 1;
     bool has_tab = false;
     for (size_t i = 0; i < text.len; i++) {
         if (parser->error == YAML_READER_ERROR && i <= parser->problem_offset) line = at_line;
         has_tab |= at_line == line && text.ptr[i] == '\t';
-        at_line += text.ptr[i] == '\n';
+        at_line += ends_line(text, i);
     }
     if (parser->error == YAML_READER_ERROR)
         return fail(r, line, "%s; save the file as plain text in UTF-8", parser->problem);
@@ -48,8 +55,8 @@ static bool fail_syntax(struct reader *r, const yaml_parser_t *parser, struct sl
 static bool has_ordinary_blanks(struct reader *r, struct slice text) {
     bool is_comment = false;
     for (size_t i = 0, line = 1; i + 1 < text.len; i++) {
-        is_comment = text.ptr[i] == '#' || (is_comment && text.ptr[i] != '\n');
-        line += text.ptr[i] == '\n';
+        is_comment = text.ptr[i] == '#' || (is_comment && !ends_line(text, i));
+        line += ends_line(text, i);
         if (!is_comment && memcmp(text.ptr + i, NBSP, strlen(NBSP)) == 0)
             return fail(r, (unsigned)line, "this line has a non-breaking space; use ordinary blanks");
     }
@@ -81,7 +88,8 @@ static bool has_whole_values(struct reader *r, struct slice text) {
     struct buf letters = {0};
     bool ok = true;
     for (size_t i = 0; i < text.len; i++)
-        if (text.ptr[i] && (text.ptr[i] & 0xc0) != 0x80) buf_append_char(&letters, text.ptr[i]);
+        if (text.ptr[i] && (text.ptr[i] & 0xc0) != 0x80)
+            buf_append_char(&letters, ends_line(text, i) ? '\n' : text.ptr[i]);
     for (const yaml_node_t *node = r->document->nodes.start; ok && node < r->document->nodes.top; node++)
         if (is_cut_at_hash(node, buf_cstr(&letters)))
             ok = fail(r, line_of(node),

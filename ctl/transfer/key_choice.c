@@ -54,7 +54,7 @@ static bool read_list(struct key_choice *choice, struct ctl *c) {
     if (file) fclose(file);
     struct slice rest = {buf_cstr(&text), text.len};
     for (unsigned number = 1; ok && rest.len; number++) {
-        struct slice line = slice_take_until(&rest, '\n');
+        struct slice line = conf_take_line(&rest);
         if (line.ptr[strspn(line.ptr, " \t")] == '"' && !add_line(choice, line))
             ok = ctl_error(c, "%s:%u: write a key as \"name\", or as \"name\" in database 2",
                            choice->list_path, number);

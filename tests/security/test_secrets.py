@@ -45,14 +45,32 @@ def rewrite(node, password):
     node.client(password=password).execute_command("CONFIG", "REWRITE")
 
 
-@pytest.mark.parametrize("content", ["a b ", "a b \n", "a b \r\n", "\ufeffa b \r\n"])
+@pytest.mark.parametrize("content", ["a b ", "a b \n", "a b \r\n", "\ufeffa b \r\n", "a b \r\r", "a b \n\n \t\r\n"])
 def test_the_line_break_is_no_part_of_the_password(sandbox, content):
     server = sandbox.server("--requirepass", "overridden", "--requirepass-file", password_file(sandbox, content))
     assert accepts(server, "a b ") and not accepts(server, "overridden")
 
 
+@pytest.mark.parametrize("end", ["\r", "\r\n"])
+@pytest.mark.parametrize("program", ["server", "proxy"])
+def test_a_password_after_a_comment_holds_with_any_line_end(sandbox, program, end):
+    node = server_or_proxy(sandbox, program)
+    with_config(node, end.join(["# saved by another editor", "requirepass " + OLD, "maxclients 99"]))
+    assert accepts(node, OLD) and not accepts(node, None)
+    rewrite(node, OLD)
+    node.stop()
+    node.start()
+    assert accepts(node, OLD) and not accepts(node, None)
+
+
+def test_an_acl_file_with_a_byte_order_mark_and_cr(sandbox):
+    users = password_file(sandbox, "\ufeff# users\ruser app on >%s +ping\ruser default on >%s +@all\r" % (NEW, OLD))
+    server = sandbox.server("--aclfile", users)
+    assert not accepts(server, None) and server.client(password=OLD).acl_users() == ["app", "default"]
+
+
 @pytest.mark.parametrize("content, reason", [(None, "cannot be read"), ("", "is empty"), ("\r\n", "is empty"),
-                                             (OLD + "\n" + NEW, "must have one line")])
+                                             (OLD + "\n" + NEW, "must have one line"), (OLD + "\r\r" + NEW, "must have one line")])
 def test_a_bad_file_stops_every_program(sandbox, content, reason):
     path = sandbox.folder / "absent" if content is None else password_file(sandbox, content)
     listen = ["--bind", "127.0.0.1", "--port", sandbox.port()]
