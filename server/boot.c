@@ -616,7 +616,8 @@ static bool start_persistence(struct server *s) {
     p->shutdown_done = on_saved_for_shutdown;
     p->started = server_on_loaded;
     p->owner = s;
-    p->port = net_port(s->net);
+    p->port = port_of(s);
+    p->may_be_second = !s->aof.conf.appendonly && !s->guard.option_managed;
     p->points.is_member = s->guard.option_managed;
     s->compat.dir_changed = dir_changed;
     s->compat.dir_owner = s;
@@ -632,7 +633,7 @@ static void on_moved(void *owner) {
     struct server *s = owner;
     title_set(&s->title, s->conf, s->title.program);
     if (s->persist.io == NULL) return;
-    persist_set_port(&s->persist, net_port(s->net));
+    persist_set_port(&s->persist, port_of(s));
     aof_update_lock_holder(&s->aof);
 }
 

@@ -24,6 +24,7 @@
 #include "server/persist/snapshot/snapshot.h"
 #include "server/rdb/rdb_format.h"
 #include <errno.h>
+#include <stdio.h>
 #include <sys/param.h>
 
 #define PUT_OFF_US             1000000    /* after a snapshot that was too slow */
@@ -189,13 +190,23 @@ static void begin_reload(struct persist *p) {
 
 /* --- whose the file is --- */
 
+static bool names_foreign_file(const struct persist *p) {
+    char *path = persist_file_path(p);
+    bool is_foreign = p->foreign_path && strcmp(path, p->foreign_path) == 0;
+    mem_free(path);
+    return is_foreign;
+}
+
 /* While there are save points. Without them a snapshot locks its file by itself, as long as it is made. */
 static bool claim_file(struct persist *p, struct buf *why) {
     const char *folder = *p->folder, *name = p->conf.dbfilename;
     struct io_lockfile next = {0};
-    bool wanted = p->conf.save.count > 0;
+    bool is_foreign = names_foreign_file(p), wanted = p->conf.save.count > 0 && !is_foreign;
     p->claim_later = wanted && p->snapshot_takes_lock && p->snapshot;
-    if (p->claim_later || (wanted && file_locks_holds(&p->lock, folder, name))) return true;
+    if (p->claim_later || (wanted && file_locks_holds(&p->lock, folder, name))) {
+        p->file_is_foreign = false;
+        return true;
+    }
     if (wanted && file_locks_holds(&p->leaving, folder, name)) {
         next = p->leaving;
         p->leaving = (struct io_lockfile){0};
@@ -207,6 +218,7 @@ static bool claim_file(struct persist *p, struct buf *why) {
     else
         io_lockfile_release(&p->lock);
     p->lock = next;
+    p->file_is_foreign = is_foreign;
     return true;
 }
 
@@ -236,13 +248,25 @@ static void claim_now(struct persist *p) {
     buf_deinit(&why);
 }
 
+/* A holder with this server's port is its predecessor, which is still stopping or runs in another container.
+ * Serving beside that one would use outdated data and never save it. `why` ends with the holder. */
+static bool replaces_holder(const struct persist *p, struct buf *why) {
+    char port[32];
+    snprintf(port, sizeof(port), ", port %d)", p->port);
+    return p->port != 0 && strstr(buf_cstr(why), port) != NULL;
+}
+
 static bool claim_at_start(struct persist *p) {
     struct buf why = {0};
     file_locks_init(&p->locks, p->io, p->log, p->port);
     bool ok = claim_file(p, &why);
-    if (!ok)
-        log_warning(p->log, "Fatal error: %s. Give this one a `dir` or a `dbfilename` of its own.",
-                    buf_cstr(&why));
+    if (!ok && p->may_be_second && !replaces_holder(p, &why)) {
+        p->foreign_path = persist_file_path(p);
+        ok = p->file_is_foreign = true;
+    }
+    if (why.len)
+        log_warning(p->log, "%s: %s. Give this one a `dir` or a `dbfilename` of its own.",
+                    ok ? "This server will NOT SAVE its data" : "Fatal error", buf_cstr(&why));
     buf_deinit(&why);
     return ok;
 }
@@ -421,9 +445,9 @@ static void prepare_turn(void *self, struct loop *loop) {
  * client waits until the file is empty, too. */
 static bool on_flushed(void *owner, struct call *call) {
     struct persist *p = owner;
-    if (p->loading || (p->conf.save.count && exec_halt_wait(call))) return false;
+    if (p->loading || (persist_has_save_points(p) && exec_halt_wait(call))) return false;
     p->flushed = p->snapshot;
-    if (p->conf.save.count == 0) return false;
+    if (!persist_has_save_points(p)) return false;
     p->emptied = true;
     if (p->wanted == PERSIST_NOTHING) p->wanted = PERSIST_EMPTIED;
     if (call->flags & (CALL_IN_EXEC | CALL_REPLAYED)) return false;
@@ -447,7 +471,7 @@ static bool needs_ticks(void *self) {
 }
 
 void persist_save_soon(struct persist *p) {
-    if (p->conf.save.count > 0 && p->wanted == PERSIST_NOTHING) p->wanted = PERSIST_BGSAVE;
+    if (persist_has_save_points(p) && p->wanted == PERSIST_NOTHING) p->wanted = PERSIST_BGSAVE;
 }
 
 void persist_save_after(struct persist *p, uint64_t begun) {
@@ -457,7 +481,7 @@ void persist_save_after(struct persist *p, uint64_t begun) {
 
 void persist_data_replaced(struct persist *p, bool saves) {
     p->synced.snapshot = p->begun + 1;
-    p->synced.awaits_save = saves && p->conf.save.count > 0;
+    p->synced.awaits_save = saves && persist_has_save_points(p);
     if (!p->synced.awaits_save) return;
     persist_save_soon(p);
     if (can_begin(p)) begin_task(p);
@@ -534,7 +558,7 @@ static struct exec_verdict check_loading(void *owner, struct call *call) {
 
 static bool is_failing(void *owner) {
     const struct persist *p = owner;
-    return !p->stats.last_ok && p->conf.stop_writes_on_error && p->conf.save.count > 0;
+    return !p->stats.last_ok && p->conf.stop_writes_on_error && persist_has_save_points(p);
 }
 
 static struct exec_verdict check_failing(void *owner, struct call *call) {
@@ -575,7 +599,7 @@ bool persist_start(struct persist *p, struct exec *exec) {
     p->keyspace->flushed_owner = p;
     backpressure_init(&p->backpressure, p->io);
     if (!claim_at_start(p)) return false;
-    if (p->conf.save.count) received_file_remove_stale(p->io, *p->folder, p->conf.dbfilename);
+    if (persist_has_save_points(p)) received_file_remove_stale(p->io, *p->folder, p->conf.dbfilename);
     snapshot_file_remove_leftovers(p->io, p->log, *p->folder, p->conf.dbfilename);
     char *path = persist_file_path(p);
     int error = file_head_read(p->io, path, &p->found);
@@ -591,13 +615,15 @@ static void begin_empty(struct persist *p) {
     p->started(p->owner);
 }
 
+/* A second server's data gets an origin of its own. So a SAVE after the first server has ended keeps that
+ * server's snapshot under another name. */
 void persist_load(struct persist *p) {
-    p->origin = p->found.origin;
+    p->origin = p->file_is_foreign ? (struct origin){0} : p->found.origin;
     p->origin_is_loaded = p->origin.id[0];
     if (!p->origin_is_loaded) origin_generate(&p->origin, &p->keyspace->rng);
     if (p->origin.era < p->least_era) p->origin.era = p->least_era;
     p->origin.journaled = false;
-    p->known = p->found.file;
+    if (!p->file_is_foreign) p->known = p->found.file;
     if (p->found.file.number)
         begin_load(p, false, loaded_at_start);
     else
@@ -620,11 +646,12 @@ void persist_deinit(struct persist *p) {
     backpressure_deinit(&p->backpressure);
     persist_let_go(p);
     file_locks_deinit(&p->locks);
+    mem_free(p->foreign_path);
     libraries_clear(&p->functions);
 }
 
 bool persist_saves_at_shutdown(const struct persist *p) {
-    return p->conf.save.count > 0 && !p->loading && !p->data_dropped;
+    return persist_has_save_points(p) && !p->loading && !p->data_dropped;
 }
 
 void persist_save_for_shutdown(struct persist *p, struct call *call) {

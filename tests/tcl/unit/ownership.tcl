@@ -18,7 +18,8 @@ tags {external:skip torc} {
         set folder [tmpdir ownership]
         start_server [list overrides [list dir $folder save "100000 1" appendonly yes]] {
             set first "*belongs to another server (pid [srv pid] on host *, port [srv port])*"
-            assert_match $first [refused_start $folder --save "100000 1"]
+            assert_match $first [refused_start $folder --save "100000 1" --appendonly yes --appendfilename other.aof]
+            assert_match $first [refused_start $folder --save "100000 1" --bind 127.0.0.2 --port [srv port]]
             assert_match $first [refused_start $folder --save "" --appendonly yes]
             # with files of its own it may share the folder
             start_server [list overrides [list dir $folder save "100000 1" dbfilename other.rdb \
@@ -29,6 +30,55 @@ tags {external:skip torc} {
             r set c d
         }
         assert_equal {{} {}} [list [locks_in $folder] [locks_in $folder/appendonlydir]]
+    } {} {}
+
+    test "A second server without an append-only file serves, and leaves the first one's snapshot alone" {
+        set folder [tmpdir ownership]
+        start_server [list overrides [list dir $folder save "100000 1"]] {
+            r set owner first
+            r save
+            set snapshot [server::read_whole $folder/dump.rdb]
+            start_server [list overrides [list dir $folder save "1 1"]] {
+                verify_log_message 0 "*will NOT SAVE*belongs to another server (pid [srv -1 pid] *" 0
+                assert_equal first [r get owner]
+                assert_error ERR {r save}
+                r bgsave
+                wait_for_condition 500 10 { [s rdb_last_bgsave_status] eq "err" } else { fail "BGSAVE has not failed" }
+                r flushall
+                r set owner second
+                assert_equal {save {1 1}} [r config get save]
+                r replicaof [srv -1 host] [srv -1 port]
+                wait_for_sync r
+                assert_equal first [r get owner]
+                r replicaof no one
+                r set owner second
+                restart_server 0 true false
+                wait_done_loading r
+                assert_equal first [r get owner]
+                r config set dbfilename other.rdb
+                r set owner second
+                wait_for_condition 500 10 { [file exists $folder/other.rdb] } else { fail "the save point has not saved" }
+            }
+            assert_equal $snapshot [server::read_whole $folder/dump.rdb]
+        }
+    } {} {}
+
+    test "A second server that outlives the first saves only on request, and keeps the first one's snapshot" {
+        set folder [tmpdir ownership]
+        start_server [list overrides [list dir $folder save "100000 1"]] {
+            r set owner first
+            r save
+            server_may_die
+            start_server [list overrides [list dir $folder save "100000 1"]] {
+                catch {r -1 shutdown}
+                process::wait_gone [srv -1 pid] 10000
+                set snapshot [server::read_whole $folder/dump.rdb]
+                r flushall
+                assert_equal $snapshot [server::read_whole $folder/dump.rdb]
+                r save
+                assert_equal $snapshot [server::read_whole [glob $folder/dump.rdb.old-*]]
+            }
+        }
     } {} {}
 
     test "The lock files of a killed server do not block the next" {
@@ -78,7 +128,7 @@ tags {external:skip torc} {
             r config set rdb-key-save-delay 100000000
             r bgsave
             r config set dbfilename other.rdb
-            assert_match "*belongs to another server*" [refused_start $folder --save "100000 1"]
+            assert_match "*belongs to another server*" [refused_start $folder --save "100000 1" --appendonly yes]
             r config set dbfilename dump.rdb
             r config set dbfilename other.rdb
             assert_equal {.dump.rdb.lock .other.rdb.lock} [locks_in $folder]
