@@ -17,7 +17,7 @@ void conf_describe(const struct conf *conf, bool (*is_shared)(const struct conf_
                    : is_shared && is_shared(option) ? "shared"
                                                     : "own");
         conf_word_append(&out, buf_slice(&value));
-        buf_append_char(&out, '\n');
+        buf_printf(&out, " %s\n", option->no_effect ? "ignored" : "used");
     }
     fputs(buf_cstr(&out), stdout);
     fflush(stdout);

@@ -292,7 +292,7 @@ static bool print_options(struct description *d) {
     for (const char *at = buf_cstr(&defaults), *end; ok && (end = strchr(at, '\n')); at = end + 1) {
         struct conf_line line;
         if (!conf_line_split((struct slice){at, (size_t)(end - at)}, &line)) continue;
-        if (line.count == 4 && is_worth_copying(d, &line)) print_option(d, &configs, &line, &options);
+        if (line.count >= 4 && is_worth_copying(d, &line)) print_option(d, &configs, &line, &options);
         conf_line_deinit(&line);
     }
     if (options.len) buf_printf(&d->out, "options:\n%s", buf_cstr(&options));

@@ -109,7 +109,7 @@ static void write_question(struct apply *a, const struct layout_process *p, cons
 static void take_line(struct wanted *w, struct slice text) {
     struct conf_line line;
     if (!conf_line_split(text, &line)) return;
-    for (int i = 0; line.count == 4 && i < 2; i++) {
+    for (int i = 0; line.count >= 4 && i < 2; i++) {
         const struct text *asked = texts_find(&w->hidden, line.word[i]);
         if (asked == NULL) continue;
         texts_remove(&w->hidden, (size_t)(asked - w->hidden.items));

@@ -1,8 +1,10 @@
-/* It counts as the survey of a restore does. In place of a second pass, it keeps a random sample of the
- * compressible values, and measures the trained dictionary on those. */
+/* Keys are measured with the server's own structures, as before a restore (ctl/transfer/survey.c). A restore
+ * reads its data a second time to measure compression. The estimate instead keeps a random sample of the
+ * compressible values, and compresses those with the trained dictionary. */
 #include "ctl/assess/estimate.h"
 #include "common/base/mem.h"
 #include "common/base/rng.h"
+#include "ctl/assess/options.h"
 #include "ctl/transfer/footprint.h"
 #include "ctl/transfer/name_savings.h"
 #include "ctl/transfer/savings.h"
@@ -10,6 +12,7 @@
 #include "server/memory/compression/rounds.h"
 #include "server/value/compressed.h"
 #include "server/value/value.h"
+#include <math.h>
 
 #define SAMPLES            10000
 #define EMPTY_SERVER_BYTES 1000000
@@ -17,12 +20,13 @@
 struct estimate {
     double bytes; /* without compression */
     bool has_deadlines;
+    double slot_tables; /* that have keys */
     struct name_savings names;
     struct savings *savings; /* owned */
     struct rng rng;
     uint64_t compressible_keys;
-    double compressible_bytes;      /* their part of `bytes` */
-    double compressible_length;     /* of their values alone */
+    double compressible_bytes;      /* the compressible keys' part of `bytes` */
+    double compressible_length;     /* the length of their values */
     struct entry *samples[SAMPLES]; /* owned */
 };
 
@@ -61,6 +65,27 @@ void estimate_add_bytes(struct estimate *e, double bytes) {
     e->bytes += bytes;
 }
 
+void estimate_add_database(struct estimate *e, uint64_t keys, unsigned slots) {
+    if (slots) e->slot_tables += slots * (1 - exp(-(double)keys / slots));
+}
+
+/* Slots have different numbers of keys, so tables of sizes around the mean are measured. */
+static uint64_t bytes_of_slot_tables(const struct estimate *e, uint64_t keys) {
+    if (e->slot_tables == 0) return 0;
+    double mean = (double)keys / e->slot_tables, bytes = 0;
+    for (int i = -1; i <= 1; i++)
+        bytes += (double)footprint_of_table((uint64_t)fmax(1, round(mean + i * sqrt(mean - fmin(1, mean)))),
+                                            e->has_deadlines);
+    return (uint64_t)(e->slot_tables * bytes / 3);
+}
+
+/* With `string-compression auto`, restricted users can end compression. The prediction assumes that they do.
+ */
+static bool may_compress(const struct assessment *a) {
+    const char *setting = options_value(a, "string-compression");
+    return setting ? strcmp(setting, "yes") == 0 : a->items[REMARK_RESTRICTED_USERS].count == 0;
+}
+
 static double saved_share(struct estimate *e) {
     double saved = 0, plain = 0;
     for (size_t i = 0; i < SAMPLES && e->samples[i]; i++) {
@@ -71,10 +96,13 @@ static double saved_share(struct estimate *e) {
 }
 
 void estimate_finish(struct estimate *e, struct io *io, double scale, struct assessment *out) {
-    out->uncompressed_bytes =
-        EMPTY_SERVER_BYTES + (uint64_t)(scale * e->bytes) + footprint_of_table(out->keys, e->has_deadlines);
-    out->memory_bytes = out->uncompressed_bytes;
-    if (scale * e->compressible_length < ROUNDS_DATA_BYTES_MIN || !savings_train(e->savings, io)) return;
-    out->memory_bytes += value_encoder_memory() + sizeof(struct dictionary);
-    out->memory_bytes -= (uint64_t)(scale * e->compressible_bytes * saved_share(e));
+    uint64_t table_bytes = footprint_of_table(out->keys, e->has_deadlines);
+    out->slot_table_bytes = bytes_above(bytes_of_slot_tables(e, out->keys), table_bytes);
+    out->compressed_bytes = out->uncompressed_bytes =
+        EMPTY_SERVER_BYTES + (uint64_t)(scale * e->bytes) + table_bytes;
+    if (scale * e->compressible_length >= ROUNDS_DATA_BYTES_MIN && savings_train(e->savings, io)) {
+        out->compressed_bytes += value_encoder_memory() + sizeof(struct dictionary);
+        out->compressed_bytes -= (uint64_t)(scale * e->compressible_bytes * saved_share(e));
+    }
+    out->memory_bytes = may_compress(out) ? out->compressed_bytes : out->uncompressed_bytes;
 }

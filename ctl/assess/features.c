@@ -1,22 +1,16 @@
-/* The table of commands judges INFO commandstats. The torc-server beside this program judges the options and
- * users, as with --check. */
+/* The commands in INFO commandstats are looked up in Torc's table of commands. The lines of ACL LIST go
+ * through the server's own parser of users. */
 #include "ctl/assess/features.h"
 #include "commands/command_ids.h"
+#include "common/acl/rights.h"
+#include "common/acl/users.h"
+#include "common/base/mem.h"
 #include "common/base/printable.h"
 #include "common/base/split.h"
 #include "common/commands/command.h"
-#include "common/conf/conf_words.h"
-#include "ctl/apply/program.h"
+#include "common/commands/signal.h"
+#include "ctl/assess/load.h"
 #include <ctype.h>
-#include <fnmatch.h>
-
-#define REASON_LINE 5 /* in the server's message, after its heading and the refused line */
-
-static bool matches_any(const char *name, const char *const *patterns) {
-    while (*patterns && fnmatch(*patterns, name, FNM_CASEFOLD) != 0)
-        patterns++;
-    return *patterns != NULL;
-}
 
 /* --- commands --- */
 
@@ -32,40 +26,97 @@ static enum remark remark_with_shards(const struct command_spec *spec) {
                : REMARKS;
 }
 
-static void assess_command(struct slice name, struct assessment *a) {
-    /* Servers, their modules, cluster clients and this assessment send these by themselves. */
-    static const char *const automatic[] = {"psync",     "sync",         "replconf", "asking",   "cluster",
-                                            "cluster|*", "scan",         "dbsize",   "ft._list", "_ft.*",
-                                            "search.*",  "timeseries.*", NULL};
+/* Kinds of commands that make a pipeline slow on several shards, alone or in turn with another kind. */
+enum use {
+    USES_FCALL = 1 << 0,
+    USES_MULTI = 1 << 1,
+    USES_SCRIPTS = 1 << 2,
+    USES_SIGNALS = 1 << 3, /* deletions and pushes */
+    USES_SELECT = 1 << 4,
+    USES_MGET = 1 << 5,
+    USES_PUBLISH = 1 << 6,
+    USES_SEVERAL_KEYS = 1 << 7,
+};
+
+static unsigned uses_of(const struct command_spec *spec) {
+    enum command_signal signal = command_signals[spec->id];
+    if (spec->id == CMD_FCALL || spec->id == CMD_FCALL_RO) return USES_FCALL | USES_SCRIPTS;
+    if (spec->flags & COMMAND_SCRIPT_RUNNER) return USES_SCRIPTS;
+    if (spec->id == CMD_EXEC) return USES_MULTI;
+    if (spec->id == CMD_SELECT) return USES_SELECT;
+    if (spec->id == CMD_MGET) return USES_MGET;
+    if (signal == SIGNAL_MESSAGE) return USES_PUBLISH;
+    return (signal == SIGNAL_PUSH || signal == SIGNAL_DELETION ? USES_SIGNALS : 0) |
+           (remark_with_shards(spec) == REMARK_TRANSACTIONS ? USES_SEVERAL_KEYS : 0);
+}
+
+/* The cases are those of docs/reference/known-problems.md. */
+static void assess_pipelines(unsigned uses, struct assessment *a) {
+    static const struct {
+        unsigned kind, other_kinds;
+        const char *text;
+    } slow[] = {
+        {USES_FCALL, USES_FCALL, "FCALL"},
+        {USES_MULTI, USES_SIGNALS | USES_SCRIPTS, "MULTI in turn with deletions or pushes or scripts"},
+        {USES_SELECT, USES_MULTI | USES_SCRIPTS | USES_MGET, "SELECT in turn with MULTI or scripts or MGET"},
+        {USES_SEVERAL_KEYS, USES_PUBLISH | USES_SCRIPTS | USES_SELECT,
+         "commands across shards in turn with PUBLISH or scripts or SELECT"}};
+    for (size_t i = 0; i < sizeof(slow) / sizeof(*slow); i++)
+        if (uses & slow[i].kind && uses & slow[i].other_kinds)
+            assessment_add(a, REMARK_PIPELINES, "%s", slow[i].text);
+}
+
+/* Returns the command's `enum use`. */
+static unsigned assess_command(struct slice name, struct assessment *a) {
+    /* Servers, their modules, cluster clients and this assessment send these commands by themselves. */
+    static const char *const automatic[] = {"psync",     "sync",         "replconf",   "asking",   "cluster",
+                                            "cluster|*", "scan",         "dbsize",     "ft._list", "_ft.*",
+                                            "search.*",  "timeseries.*", "tfunction*", NULL};
     const struct command_spec *spec = command_lookup_full(name.ptr, name.len);
     char shown[PRINTABLE_NAME_CHARS];
-    if (matches_any(printable_name(shown, name), automatic)) return;
+    if (name_matches_any(printable_name(shown, name), automatic)) return 0;
+    if (spec && command_is_container(spec)) { /* Redis 6 counts CLIENT LIST as CLIENT */
+        assessment_add(a, REMARK_USAGE, "subcommands");
+        return 0;
+    }
     for (char *at = shown; *at; at++)
         *at = (char)(*at == '|' ? ' ' : toupper((unsigned char)*at));
     enum remark remark = spec == NULL || spec->todo ? REMARK_MISSING_COMMANDS : remark_with_shards(spec);
     if (remark != REMARKS) assessment_add(a, remark, "%s", shown);
     if (spec && spec->flags & COMMAND_SCRIPT_RUNNER) assessment_add(a, REMARK_SCRIPTS, "%s", shown);
+    return spec ? uses_of(spec) : 0;
 }
 
 static void assess_commands(struct shard *sh, struct assessment *a) {
     const struct buf *reply = ctl_command(&sh->link, "INFO", "commandstats", NULL);
+    unsigned uses = 0;
+    load_add(sh, ctl_reply_bytes(reply), a);
     if (!ctl_reply_contains(reply, "cmdstat_")) {
         assessment_add(a, REMARK_HIDDEN, "commands in use (INFO commandstats)");
         return;
     }
+    assessment_add(a, REMARK_USAGE, "the arguments of commands");
+    assessment_add(a, REMARK_USAGE, "calls before its last restart or reset");
+    assessment_add(a, REMARK_USAGE, "its peak load");
+    assessment_add(a, REMARK_USAGE, "rename-command");
     for (struct slice rest = buf_slice(reply), name, value; info_text_next(&rest, &name, &value);)
         if (slice_take_prefix(&name, "cmdstat_") &&
             info_text_number(info_text_item(value, "calls")) >
                 info_text_number(info_text_item(value, "failed_calls")))
-            assess_command(name, a);
-    assessment_add(a, REMARK_USAGE, "the arguments of commands");
-    assessment_add(a, REMARK_USAGE, "calls before its last restart or reset");
+            uses |= assess_command(name, a);
+    assess_pipelines(uses, a);
     if (!shard_is_primary(sh))
         assessment_add(a, REMARK_HIDDEN, "commands in use at this replica's primary (assess that too)");
     if (shard_number(sh, "connected_slaves")) assessment_add(a, REMARK_USAGE, "calls at replicas");
 }
 
 /* --- modules --- */
+
+/* Redis Stack always loads this module, which does nothing until it gets a library. */
+static bool is_unused_gears(struct shard *sh, const char *module) {
+    return strcmp(module, "redisgears_2") == 0 &&
+           slice_is(ctl_reply_bytes(ctl_command(&sh->link, "TFUNCTION", "LIST", NULL)), "*0\r\n");
+}
 
 static void assess_modules(struct shard *sh, struct assessment *a) {
     static const char *const built_in[] = {"rejson",     "json",      "search",      "searchlight", "bf",
@@ -74,7 +125,7 @@ static void assess_modules(struct shard *sh, struct assessment *a) {
         assessment_add(a, REMARK_HIDDEN, "modules (INFO modules)");
     for (struct slice rest = buf_slice(&sh->info), name, value; info_text_next(&rest, &name, &value);) {
         const char *module = PRINTABLE(info_text_item(value, "name"));
-        if (slice_is(name, "module") && !matches_any(module, built_in))
+        if (slice_is(name, "module") && !name_matches_any(module, built_in) && !is_unused_gears(sh, module))
             assessment_add(a, REMARK_MODULES, "%s", module);
     }
     const struct buf *indexes = ctl_command(&sh->link, "FT._LIST", NULL);
@@ -83,144 +134,56 @@ static void assess_modules(struct shard *sh, struct assessment *a) {
         assessment_add(a, REMARK_INDEXES, "search indexes");
 }
 
-/* --- options and users --- */
+/* --- users --- */
 
-/* Whether an application would notice that Torc has the default instead. */
-static bool must_be_copied(const char *name, const char *value) {
-    static const char *const names[] = {
-        "maxmemory", "maxmemory-policy", "notify-keyspace-events", "min-replicas-to-write", "requirepass",
-        NULL};
-    static const char *const defaults[] = {"", "0", "noeviction", NULL};
-    return matches_any(name, names) && !matches_any(value, defaults);
+/* Redis 6 prints a user's categories as lists of commands, with some that the user has never named, and that
+ * later versions lack. */
+static bool is_rule_of_redis_6(struct slice word) {
+    return (slice_take_prefix(&word, "+") || slice_take_prefix(&word, "-")) &&
+           (slice_is(word, "post") || slice_is(word, "host:") || slice_is(word, "stralgo"));
 }
 
-/* CONFIG GET * does not list these options. */
-static void assess_lua_api(struct shard *sh, struct assessment *a) {
-    static const char *const names[] = {"lua-enable-insecure-api", "lua-enable-deprecated-api", NULL};
-    for (const char *const *name = names; *name; name++)
-        if (ctl_reply_contains(ctl_command(&sh->link, "CONFIG", "GET", *name, NULL), "\nyes\r"))
-            assessment_add(a, REMARK_LUA_API, "%s", *name);
-}
-
-static void add_options(struct shard *sh, struct texts *lines, struct assessment *a) {
-    /* Secrets, and what a check would look for on this machine. */
-    static const char *const left_out[] = {"*[!a-z0-9._-]*", "*pass",     "*auth",   "dir",
-                                           "include",        "logfile",   "aclfile", "syslog-*",
-                                           "unixsocket*",    "replicaof", "slaveof", NULL};
-    struct texts pairs = {0};
-    struct buf line = {0};
-    if (ctl_is_ok(&sh->link, ctl_command(&sh->link, "CONFIG", "GET", "*", NULL)))
-        ctl_read_strings(&sh->link.reply, &pairs);
-    if (pairs.count == 0) assessment_add(a, REMARK_HIDDEN, "options (CONFIG GET)");
-    if (pairs.count == 0)
-        assessment_add(a, REMARK_NOT_COPIED, "any memory limit, eviction policy and password");
-    a->needs_scan |= pairs.count == 0;
-    for (size_t i = 0; i + 1 < pairs.count; i += 2) {
-        const char *name = pairs.items[i].bytes;
-        if (must_be_copied(name, pairs.items[i + 1].bytes)) assessment_add(a, REMARK_NOT_COPIED, "%s", name);
-        if (pairs.items[i + 1].len == 0 || matches_any(name, left_out)) continue;
-        if (strcmp(name, "databases") == 0)
-            a->last_database = (int)info_text_number(text_slice(&pairs.items[i + 1])) - 1;
-        if (strcmp(name, "notify-keyspace-events") == 0) assessment_add(a, REMARK_EVENTS, "%s", name);
-        buf_clear(&line);
-        buf_printf(&line, "%s ", name);
-        conf_word_append(&line, text_slice(&pairs.items[i + 1]));
-        texts_add(lines, buf_slice(&line), 0);
+static void assess_user(struct users *users, const struct text *line, struct assessment *a) {
+    struct slice rest = text_slice(line), kind = slice_take_until(&rest, ' ');
+    bool is_user = slice_is(kind, "user");
+    if (rest.len == 0 || !(is_user || slice_is(kind, "role"))) return;
+    struct slice *words = mem_alloc(rest.len * sizeof(*words));
+    struct conf_error err;
+    int count = 0;
+    while (rest.len) {
+        words[count] = slice_take_until(&rest, ' ');
+        if (count == 0 || !is_rule_of_redis_6(words[count])) count++;
     }
-    buf_deinit(&line);
-    texts_clear(&pairs);
-}
-
-/* ACL LIST does not quote its words, as a configuration file must. */
-static void add_quoted(struct texts *lines, struct slice words) {
-    struct buf line = {0};
-    while (words.len) {
-        if (line.len) buf_append_char(&line, ' ');
-        conf_word_append(&line, slice_take_until(&words, ' '));
+    const char *name = PRINTABLE(words[0]), *kind_name = is_user ? "user" : "role";
+    if (!(is_user ? users_declare : users_declare_role)(users, words, count, false, &err)) {
+        assessment_add(a, REMARK_REFUSED_OPTIONS, "%s %s (%s)", kind_name, name, err.text);
+        users_import(users, text_slice(line)); /* its key patterns still count */
     }
-    texts_add(lines, buf_slice(&line), 0);
-    buf_deinit(&line);
+    if (!(is_user && slice_is(words[0], "default") && strstr(line->bytes, " nopass ")))
+        assessment_add(a, REMARK_NOT_COPIED, "%s %s", kind_name, name);
+    mem_free(words);
 }
 
-static void add_users(struct shard *sh, struct texts *lines, struct assessment *a) {
-    struct texts users = {0};
+static void assess_users(struct shard *sh, struct assessment *a) {
+    struct texts lines = {0};
+    struct users users = {0};
     if (ctl_is_ok(&sh->link, ctl_command(&sh->link, "ACL", "LIST", NULL)))
-        ctl_read_strings(&sh->link.reply, &users);
-    if (users.count == 0) assessment_add(a, REMARK_HIDDEN, "users (ACL LIST)");
-    for (size_t i = 0; i < users.count; i++) {
-        const char *line = users.items[i].bytes;
-        struct slice rest = slice_of(line);
-        bool is_user = slice_take_prefix(&rest, "user ");
-        if (strchr(line, '\n') || !(is_user || slice_take_prefix(&rest, "role "))) continue;
-        add_quoted(lines, slice_of(line));
-        struct slice name = slice_take_until(&rest, ' ');
-        if (is_user && !(slice_is(name, "default") && strstr(line, " nopass ")))
-            assessment_add(a, REMARK_NOT_COPIED, "user %s", PRINTABLE(name));
-        if (strchr(line, '~') && !strstr(line, "~* "))
-            assessment_add(a, REMARK_RESTRICTED_USERS, "%s", PRINTABLE(name));
-    }
-    texts_clear(&users);
+        ctl_read_strings(&sh->link.reply, &lines);
+    if (lines.count == 0) assessment_add(a, REMARK_HIDDEN, "users and passwords (ACL LIST)");
+    for (size_t i = 0; i < lines.count; i++)
+        assess_user(&users, &lines.items[i], a);
+    users_inherit_all(&users);
+    for (size_t i = 0; i < users.count; i++)
+        if (!acl_user_is_role(users.list[i]) && rights_restrict_keys(users.list[i]))
+            assessment_add(a, REMARK_RESTRICTED_USERS, "%s", PRINTABLE(slice_of(users.list[i]->name)));
+    users_clear(&users);
+    texts_clear(&lines);
 }
 
-/* Asks about the first `count` lines. *output becomes the server's options, or its objection. */
-static bool server_accepts(const struct texts *lines, size_t count, struct buf *output) {
-    struct buf text = {0};
-    buf_append_char(&text, '\n');
-    for (size_t i = 0; i < count; i++)
-        buf_printf(&text, "%s\n", lines->items[i].bytes);
-    buf_clear(output);
-    bool ok = program_describe(PROCESS_SERVER, buf_slice(&text), output);
-    buf_deinit(&text);
-    return ok;
-}
+/* --- replication --- */
 
-static size_t find_refused_line(const struct texts *lines) {
-    struct buf output = {0};
-    size_t accepted = 0, refused = lines->count;
-    while (refused - accepted > 1) {
-        size_t middle = (accepted + refused) / 2;
-        if (server_accepts(lines, middle, &output))
-            accepted = middle;
-        else
-            refused = middle;
-    }
-    buf_deinit(&output);
-    return accepted;
-}
-
-static void note_refusal(struct slice line, struct slice message, struct slice options,
-                         struct assessment *a) {
-    struct slice name = slice_take_until(&line, ' '), reason = SLICE("");
-    bool is_known = slice_is(name, "user") || slice_is(name, "role");
-    while (options.len) {
-        struct slice option = slice_take_line(&options);
-        is_known |= slice_eq(slice_take_until(&option, ' '), name);
-    }
-    for (int i = 0; i < REASON_LINE && message.len; i++)
-        reason = slice_take_until(&message, '\n');
-    if (is_known)
-        assessment_add(a, REMARK_REFUSED_OPTIONS, "%s (%.*s)", PRINTABLE(name), (int)reason.len, reason.ptr);
-    else
-        assessment_add(a, REMARK_UNKNOWN_OPTIONS, "%s", PRINTABLE(name));
-}
-
-/* The server stops at its first objection, so it is asked again without that line. */
-static void check_lines(struct texts *lines, struct assessment *a) {
-    struct buf options = {0}, message = {0};
-    bool runs = server_accepts(lines, 0, &options);
-    if (!runs)
-        assessment_add(a, REMARK_HIDDEN, "options and users (torc-server: %s)",
-                       PRINTABLE(buf_slice(&options)));
-    while (runs && lines->count && !server_accepts(lines, lines->count, &message)) {
-        size_t at = find_refused_line(lines);
-        note_refusal(text_slice(&lines->items[at]), buf_slice(&message), buf_slice(&options), a);
-        texts_remove(lines, at);
-    }
-    buf_deinit(&options);
-    buf_deinit(&message);
-}
-
-/* An import refuses a primary with min-replicas-to-write. PSYNC without arguments starts nothing. */
+/* Whether an import may connect as a replica. It refuses to do that at a primary with min-replicas-to-write.
+ * PSYNC without arguments only shows whether the command exists. */
 static bool can_be_followed(struct shard *sh) {
     struct ctl_link *l = &sh->link;
     if (!info_text_has(buf_slice(&sh->info), "master_repl_offset") ||
@@ -234,14 +197,10 @@ static bool can_be_followed(struct shard *sh) {
 }
 
 void features_assess(struct shard *sh, struct assessment *a) {
-    struct texts lines = {0};
     if (sh->cluster_mode) assessment_add(a, REMARK_CLUSTER_CLIENTS, "cluster mode");
     assess_commands(sh, a);
     assess_modules(sh, a);
-    add_options(sh, &lines, a);
-    add_users(sh, &lines, a);
-    assess_lua_api(sh, a);
+    assess_users(sh, a);
     a->needs_scan = a->needs_scan || !can_be_followed(sh);
-    check_lines(&lines, a);
-    texts_clear(&lines);
+    a->has_failover |= shard_number(sh, "connected_slaves") > 0 || !shard_is_primary(sh);
 }

@@ -1,5 +1,6 @@
-/* The elements become the payload of a DUMP, from which the server's own reader builds a smaller value. Its
- * length is the original's divided by a power of two, so that its hash table is equally full. */
+/* A part of the value's elements is read and encoded as the payload of a DUMP. The server's own reader builds
+ * a smaller value from it, whose memory is scaled up. The part's length is the original's divided by a power
+ * of two, so that both hash tables are equally full. */
 #include "ctl/assess/large_value.h"
 #include "common/base/slab.h"
 #include "common/base/split.h"
@@ -15,15 +16,15 @@
 #define PAYLOAD_VERSION 9
 #define PART_LENGTH_MIN 256
 #define MEAN_BYTES_MAX  16384 /* larger elements take about the same memory in any server */
-#define ERROR_MAX       0.07  /* the standard error of a part's size, as a share of its memory */
-#define ROUNDING_MAX    1.25  /* of the source's allocator */
+#define ERROR_MAX       0.07 /* the largest standard error of a usable part's size, as a share of its memory */
+#define ROUNDING_MAX    1.25 /* the factor by which the source's allocator may round a size up */
 
 static const struct kind {
     const char *type, *length_command, *read_command;
     uint8_t rdb_type;
-    unsigned words;           /* for each element */
+    unsigned words;           /* strings for each element in a reply */
     const char *probe;        /* reads one element; the key goes after its first word */
-    unsigned saved_bytes_max; /* by Torc, for each element */
+    unsigned saved_bytes_max; /* the most that Torc saves on one element */
 } kinds[] = {{"string", "STRLEN", NULL, 0, 0, NULL, 0},
              {"stream", "XLEN", NULL, 0, 0, "XRANGE - + COUNT 1", 0},
              {"list", "LLEN", "LRANGE", RDB_LIST, 1, "LINDEX 0", 0},
@@ -116,7 +117,8 @@ static double error_of(const struct kind *k, const struct texts *words, uint64_t
     return sqrt(fmax(0, squares - sum * sum / (double)count));
 }
 
-/* A part misleads if a few large elements dominate it, or if it has missed them. */
+/* Whether the part represents the whole value. It does not if a few large elements dominate it, or if it has
+ * missed such elements. */
 static bool is_typical(const struct kind *k, const struct texts *words, uint64_t count, double memory,
                        double source_bytes) {
     return error_of(k, words, count) <= ERROR_MAX * memory &&

@@ -7,9 +7,9 @@
 
 #define LARGE_VALUE_BYTES ((uint64_t)1 << 20)
 
-/* For a reply to TYPE: the command that tells a value's length, or NULL. */
+/* The command that tells the length of a value of this type, as TYPE names it, or NULL. */
 const char *large_value_length_command(const char *type);
-/* The size of a reply with one element of a collection, or 0. */
+/* Reads one element of a collection, and returns the size of the reply, or 0 if that fails. */
 uint64_t large_value_probe(struct paced *p, struct slice key, const char *type);
 /* The memory in Torc of a value that takes `bytes` at the source. Returns 0 if it cannot be measured,
  * or if its elements are so uneven that `bytes` is the better figure. */

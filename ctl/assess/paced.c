@@ -1,5 +1,6 @@
-/* The fastest round trip counts as the network's time, and any more as the server's. So a busy server gets
- * longer rests. */
+/* The rest after a batch is a multiple of the time that the server spent on it. That time is the batch's
+ * round trip less the fastest round trip so far, which stands for the network. So a busy server gets longer
+ * rests. */
 #include "ctl/assess/paced.h"
 #include "common/base/panic.h"
 #include <sys/param.h>

@@ -4,7 +4,7 @@
 
 #include "ctl/core/link.h"
 
-/* Set `link`, and zero the rest. */
+/* Set `link`, and zero the other fields. */
 struct paced {
     struct ctl_link *link; /* borrowed */
     struct texts replies;  /* of the latest batch; the owner clears them at the end */
@@ -12,7 +12,8 @@ struct paced {
     int64_t began_us, fastest_us, resume_us;
 };
 
-/* Adds a command to the batch. The first one drops the previous replies. */
+/* Adds a command to the batch. A batch's first command waits for the rest to end, and drops the previous
+ * replies. */
 void paced_ask(struct paced *p, const struct slice *words, unsigned count);
 /* Waits for all replies. Returns false if the connection has failed, with the reason in link->why. */
 bool paced_await(struct paced *p);

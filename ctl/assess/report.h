@@ -4,12 +4,16 @@
 
 #include "ctl/core/ctl.h"
 
-/* report.c gives each its section, its name in JSON and its sentence. */
+/* The kinds of findings. report.c gives each its section, its name in JSON and its sentence. */
 enum remark {
     REMARK_MISSING_COMMANDS,
     REMARK_MODULES,
     REMARK_REFUSED_OPTIONS,
     REMARK_UNREADABLE_DATA,
+    REMARK_DURABILITY,
+    REMARK_OPTIONS,
+    REMARK_LEFT_OUT,
+    REMARK_NO_EFFECT,
     REMARK_UNKNOWN_OPTIONS,
     REMARK_NOT_COPIED,
     REMARK_IMPORT_RIGHTS,
@@ -22,6 +26,7 @@ enum remark {
     REMARK_SPLIT,
     REMARK_SHARD_BY_SHARD,
     REMARK_TRANSACTIONS,
+    REMARK_PIPELINES,
     REMARK_EVENTS,
     REMARK_HIDDEN,
     REMARK_USAGE,
@@ -37,9 +42,23 @@ enum remark {
 struct assessment {
     struct buf source; /* such as "Redis 8.8.0" */
     uint64_t keys;
-    uint64_t source_bytes, memory_bytes, uncompressed_bytes; /* 0: unknown */
-    int last_database;                                       /* the highest that exists or has keys */
-    bool needs_scan; /* an import probably cannot connect as a replica */
+    /* Sizes are 0 if they are unknown. `memory_bytes` is the prediction, and equals one of the next two. */
+    uint64_t source_bytes, memory_bytes, compressed_bytes, uncompressed_bytes;
+    uint64_t slot_table_bytes; /* what shards need beyond one server, because each slot has its own table */
+    uint64_t machine_bytes;    /* the RAM of the source's largest machine */
+    uint64_t maxmemory;        /* of all its shards together; 0: no limit */
+    struct {
+        bool is_known;
+        double commands_per_second;
+        double cores_alone, cores_behind_proxy; /* what Torc's servers would need */
+    } load;
+    int last_database; /* the highest that has keys */
+    bool needs_scan;   /* an import probably cannot connect as a replica */
+    bool has_failover; /* the source has replicas or sentinels */
+    /* The trial, which the commands in `next` start. */
+    unsigned shards, replicas;           /* no shards: one server, without a proxy */
+    struct buf advice;                   /* the sentence that explains this choice */
+    struct texts options, proxy_options; /* pairs of a name and a value */
     struct texts items[REMARKS];
     struct texts next; /* commands */
 };
@@ -51,5 +70,8 @@ void assessment_add(struct assessment *a, enum remark remark, const char *format
 bool assessment_has_obstacles(const struct assessment *a);
 void assessment_print(struct assessment *a);
 void assessment_print_json(struct assessment *a);
+
+/* Whether the name matches one of the shell patterns, which end with NULL. Case is ignored. */
+bool name_matches_any(const char *name, const char *const *patterns);
 
 #endif

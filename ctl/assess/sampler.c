@@ -11,31 +11,38 @@
 #include "ctl/assess/large_value.h"
 #include "ctl/core/progress.h"
 #include "ctl/transfer/hosted.h"
+#include "ctl/transfer/server_limits.h"
 #include "ctl/transfer/writer.h"
 #include "server/value/rdb_dump.h"
 #include <math.h>
 #include <stdio.h>
+#include <sys/param.h>
 
-#define SCAN_COUNT          "256"
-#define CHOSEN_KEYS         30000.0 /* by an equal chance, unless they would exceed the next */
-#define CHOSEN_BYTES        128e6
-#define CHOSEN_BY_SIZE      1000.0                /* further keys, at most */
-#define WINDOW_BYTES        ((uint64_t)256 << 10) /* replies take memory at the source */
-#define ELEMENT_BYTES       100                   /* a guess, where MEMORY USAGE is refused */
-#define PROBED_LENGTH_MIN   32                    /* from here on, one element tests that guess */
-#define LARGE_ELEMENT_BYTES 1000                  /* replaces the guess; a smaller reply is largely framing */
-#define DATABASE_KEYS_MIN   1000.0                /* are examined even if that exceeds the limit */
-#define SIZED_ELEMENTS      "65536" /* a value with more exceeds LARGE_VALUE_BYTES in any case */
-#define UNSURE_SHARE        0.15
-#define UNEXPLAINED_BYTES   2e6 /* a source may count this much as data, besides its keys */
+#define SCAN_COUNT "256"
+/* About CHOSEN_KEYS keys are chosen with equal chances, or fewer if they would exceed CHOSEN_BYTES. Up to
+ * CHOSEN_BY_SIZE further keys are chosen because they are large. */
+#define CHOSEN_KEYS    30000.0
+#define CHOSEN_BYTES   128e6
+#define CHOSEN_BY_SIZE 1000.0
+#define WINDOW_BYTES   ((uint64_t)256 << 10) /* limits a batch, whose replies take memory at the source */
+/* Where MEMORY USAGE is refused, an element is guessed to take ELEMENT_BYTES. A collection of at least
+ * PROBED_LENGTH_MIN elements has one of them read. That reply's size replaces the guess if it reaches
+ * LARGE_ELEMENT_BYTES; a smaller reply is largely framing. */
+#define ELEMENT_BYTES       100
+#define PROBED_LENGTH_MIN   32
+#define LARGE_ELEMENT_BYTES 1000
+#define DATABASE_KEYS_MIN   1000.0  /* keys of each database that are examined, even beyond --max-keys */
+#define SIZED_ELEMENTS      "65536" /* for MEMORY USAGE; a value with more exceeds LARGE_VALUE_BYTES anyway */
+#define UNSURE_SHARE        0.15    /* a larger error makes the prediction "unsure" */
+#define UNEXPLAINED_BYTES   2e6     /* a source may count this much as data, besides its keys */
 
 struct listed_key {
     struct slice name;
     struct text type; /* borrowed from sampler.types; empty if the key cannot be examined */
     uint64_t bytes;   /* at the source */
-    uint64_t length;  /* only if `bytes` is guessed */
+    uint64_t length;  /* in elements; set only if `bytes` is guessed */
     bool is_guessed, is_first_of_type;
-    double weight; /* 0: it is not chosen */
+    double weight; /* how many of the source's keys this one stands for; 0 if it is not chosen */
 };
 
 struct sampler {
@@ -46,15 +53,17 @@ struct sampler {
     struct progress progress;
     struct hash_secret secret;
     struct value_rules rules;
+    struct server_limits limits; /* of the trial; `rules` points here */
     struct texts types;
-    double listed_share; /* of each database */
-    double chance_min, certain_bytes;
-    double credit; /* the sum of the chances, less the keys chosen */
-    double scale;  /* keys of the current database for each listed one */
+    double listed_share;  /* the share of each database's keys that SCAN lists */
+    double chance_min;    /* every listed key has at least this chance of being chosen */
+    double certain_bytes; /* a key of this size is always chosen */
+    double credit;        /* the sum of the chances so far, less the number of chosen keys */
+    double scale;         /* how many keys of the current database each listed key stands for */
     double refused_keys, measured_keys;
-    double dataset_bytes;    /* as the source's INFO tells, or 0 */
-    double explained_bytes;  /* the same, as the chosen keys tell */
-    double unmeasured_bytes; /* of values for which the source's size is taken */
+    double dataset_bytes;    /* the size of the source's data, according to its INFO, or 0 */
+    double explained_bytes;  /* the size of the source's data, according to the chosen keys */
+    double unmeasured_bytes; /* the size of the values that are assumed to be as large as at the source */
     bool has_guesses;
     bool is_unlisted; /* a database could not be listed */
 };
@@ -69,7 +78,7 @@ static bool is_supported(struct slice type) {
     return false;
 }
 
-/* The DUMP of a value of unknown size could stall the source. */
+/* Skips a key whose size is unknown, because its DUMP could stall the source. */
 static void leave_out(struct sampler *s, struct listed_key *k) {
     k->type = (struct text){0};
     s->refused_keys += s->scale;
@@ -138,8 +147,8 @@ static bool needs_exact_size(const struct listed_key *k) {
     return k->weight > 0 && !k->is_guessed && strcmp(k->type.bytes, "string") != 0;
 }
 
-/* By default, MEMORY USAGE looks at five elements, and can miss a huge one. That figure still bounds the
- * number of elements, and so the work of a batch. */
+/* By default, MEMORY USAGE looks at five elements, and can miss a huge one. So chosen collections are
+ * measured again in full. Their first, rough sizes limit the work of each batch. */
 static bool ask_exact_sizes(struct sampler *s, struct listed_key *keys, size_t count) {
     for (size_t first = 0, end = 0; first < count;) {
         for (uint64_t bytes = 0; end < count && bytes < WINDOW_BYTES; end++) {
@@ -238,7 +247,7 @@ static void note_unlisted(struct sampler *s, const char *command) {
     s->is_unlisted = true;
 }
 
-/* `keys` is 0 if the source does not count them. */
+/* `keys` is the database's number of keys, or 0 if the source does not tell it. */
 static void walk_database(struct sampler *s, uint64_t keys) {
     uint64_t wanted = (uint64_t)fmax(DATABASE_KEYS_MIN, s->listed_share * (double)keys),
              left = wanted < keys ? wanted : UINT64_MAX;
@@ -268,7 +277,7 @@ static void walk_database(struct sampler *s, uint64_t keys) {
     } while (left && strcmp(cursor, "0") != 0);
 }
 
-/* Some services refuse SELECT even for database 0. */
+/* Database 0 is read without SELECT, which some services refuse even for that database. */
 static bool walk_shard(struct sampler *s, struct shard *sh) {
     struct slice rest = buf_slice(&sh->info), counts;
     s->paced = (struct paced){.link = &sh->link};
@@ -280,8 +289,10 @@ static bool walk_shard(struct sampler *s, struct shard *sh) {
         char digits[16];
         snprintf(digits, sizeof(digits), "%d", db);
         if (db > s->a->last_database) s->a->last_database = db;
+        uint64_t keys = (uint64_t)info_text_number(info_text_item(counts, "keys"));
+        estimate_add_database(s->estimate, keys, slot_set_count(&sh->place->slots));
         if (db == 0 || ctl_is_ok(&sh->link, ctl_command(&sh->link, "SELECT", digits, NULL)))
-            walk_database(s, (uint64_t)info_text_number(info_text_item(counts, "keys")));
+            walk_database(s, keys);
         else
             note_unlisted(s, "SELECT");
     }
@@ -301,6 +312,7 @@ static void count_keys(struct shards *from, struct assessment *a) {
         if (info_text_is(buf_slice(&sh->info), "master_link_status", "down"))
             assessment_add(a, REMARK_HIDDEN, "the current data (this replica's link to its primary is down)");
         a->source_bytes += shard_number(sh, "used_memory");
+        a->machine_bytes = MAX(a->machine_bytes, shard_number(sh, "total_system_memory"));
     }
     a->keys = shards_key_count(from);
 }
@@ -312,7 +324,8 @@ static void plan(struct sampler *s, uint64_t keys_max) {
     s->certain_bytes = bytes > 0 ? bytes * s->listed_share / CHOSEN_BY_SIZE : (double)WINDOW_BYTES;
 }
 
-/* Without MEMORY USAGE, only the prediction itself can be compared with the source's memory, and loosely. */
+/* Marks the prediction as unsure if the sample does not add up to the source's memory. Without MEMORY USAGE,
+ * the sample has no sizes, so the prediction takes its place, with wider margins. */
 static void note_doubts(const struct sampler *s) {
     double predicted = (double)s->a->uncompressed_bytes, used = (double)s->a->source_bytes;
     double least = s->has_guesses ? predicted / 1.5 : s->explained_bytes * (1 - UNSURE_SHARE);
@@ -323,7 +336,7 @@ static void note_doubts(const struct sampler *s) {
         assessment_add(s->a, REMARK_UNSURE, "large values were not measured");
 }
 
-/* A minority of the keys says too little about the others. */
+/* There is no prediction if most keys could not be read. */
 static void finish(struct sampler *s) {
     double all = s->measured_keys + s->refused_keys;
     if (s->refused_keys > 0)
@@ -344,6 +357,10 @@ bool sampler_assess(struct shards *from, uint64_t keys_max, struct assessment *a
     rng_seed(&rng, (uint64_t)io_wall_us(io));
     hash_secret_draw(&s.secret, &rng);
     s.rules = value_rules_for_tools(&s.secret, io_wall_us(io) / 1000);
+    s.limits.values = *s.rules.limits;
+    s.rules.limits = &s.limits.values;
+    for (size_t i = 0; i < a->options.count; i += 2)
+        server_limits_set(&s.limits, text_slice(&a->options.items[i]), text_slice(&a->options.items[i + 1]));
     count_keys(from, a);
     plan(&s, keys_max);
     progress_begin(&s.progress, from->ctl, "Examining", PROGRESS_KEYS, 0,

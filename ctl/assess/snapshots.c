@@ -1,5 +1,5 @@
-/* Reading ends at the first record that Torc does not support. torc-check lists all of them, and can leave
- * them out. */
+/* A snapshot is read only up to its first record that Torc does not support. The report then advises
+ * torc-check, which lists all such records and can write a copy without them. */
 #include "ctl/assess/snapshots.h"
 #include "ctl/assess/estimate.h"
 #include "ctl/core/advice.h"
@@ -68,7 +68,7 @@ bool snapshots_assess(struct ctl *c, int count, char **paths, struct assessment 
     struct key_counts counts = {0};
     bool ok = true;
     assessment_add(a, REMARK_HIDDEN,
-                   "commands in use, modules, options and users (assess the running server)");
+                   "the load, commands in use, modules, options and users (assess the running server)");
     progress_begin(&r.progress, c, "Examining", PROGRESS_BYTES, 0, total, io_now_us(r.io));
     for (int i = 0; ok && i < count; i++) {
         conf.name = paths[i];

@@ -3,17 +3,24 @@
 #include "common/base/num.h"
 #include "common/base/printable.h"
 #include "ctl/assess/features.h"
+#include "ctl/assess/locate.h"
+#include "ctl/assess/options.h"
 #include "ctl/assess/sampler.h"
 #include "ctl/assess/snapshots.h"
+#include "ctl/assess/trial.h"
 #include "ctl/commands/commands.h"
 #include "ctl/core/advice.h"
-#include "ctl/transfer/source_access.h"
-#include <stdio.h>
+#include <stdlib.h>
 
-#define KEYS_MAX_DEFAULT  5000000
-#define DATABASES_DEFAULT 16
-#define TRIAL_FILE        "trial/deployment.yaml"
-#define TRIAL_CTL         "torc-ctl -f " TRIAL_FILE
+#define KEYS_MAX_DEFAULT 5000000
+
+struct request {
+    struct source_access access;
+    struct source_url url;
+    struct buf address; /* of a server; empty for snapshots */
+    uint64_t keys_max;
+    bool uses_rediscli_auth;
+};
 
 static void name_source(const struct shards *s, struct buf *out) {
     static const char *const products[][2] = {
@@ -26,87 +33,114 @@ static void name_source(const struct shards *s, struct buf *out) {
     if (s->count > 1) buf_printf(out, ", a cluster of %u shards", s->count);
 }
 
-static bool assess_servers(struct ctl *c, const struct shards_spec *spec, uint64_t keys_max,
-                           struct assessment *a) {
+static bool assess_servers(struct ctl *c, struct request *r, struct assessment *a) {
+    if (!source_follow_sentinel(c, &r->access.link, &r->address, &a->has_failover)) return false;
+    buf_cstr(&r->address);
+    struct shards_spec spec = {
+        .server = r->address.ptr, .source_access = &r->access.link, .is_scanned = true};
     struct shards s;
-    bool ok = shards_open(&s, c, spec);
-    if (ok) name_source(&s, &a->source);
+    bool ok = shards_open(&s, c, &spec);
+    if (ok) {
+        name_source(&s, &a->source);
+        options_assess(&s, a);
+    }
     for (unsigned i = 0; ok && i < s.count; i++)
         features_assess(&s.all[i], a);
-    ok = ok && sampler_assess(&s, keys_max, a);
+    ok = ok && sampler_assess(&s, r->keys_max, a);
     shards_close(&s);
     return ok;
 }
 
-/* Redis may have the default port on this machine. */
-static void advise_start(const char *source, struct assessment *a) {
-    char line[128];
-    snprintf(line, sizeof(line), "torc-ctl up --detach --port %d --shards 1 --folder trial",
-             strstr(source, ":6380") ? 6381 : 6380);
-    texts_add(&a->next, slice_of(line), 0);
-    if (a->last_database < DATABASES_DEFAULT) return;
-    snprintf(line, sizeof(line), "echo 'options: {databases: %lld}' >> " TRIAL_FILE, a->last_database + 1LL);
-    texts_add(&a->next, SLICE(TRIAL_CTL " down"), 0);
-    texts_add(&a->next, slice_of(line), 0);
-    texts_add(&a->next, SLICE(TRIAL_CTL " up --detach"), 0);
-}
-
-/* Repeats the options of the source, but neither a password nor the secret names of commands. */
-static void advise_import(const struct ctl_option *options, int count, char **words, struct assessment *a) {
-    struct buf command = {0};
-    buf_append_str(&command, TRIAL_CTL " import");
+/* The import repeats the options of the source, but neither a password nor the secret names of commands. */
+static void advise(struct request *r, const struct ctl_option *options, int count, char **words,
+                   struct assessment *a) {
+    struct buf arguments = {0};
     for (int i = 0; i < count; i++) {
-        buf_append_char(&command, ' ');
-        advice_append_word(&command, words[i]);
+        buf_append_char(&arguments, ' ');
+        advice_append_word(&arguments, r->address.len ? buf_cstr(&r->address) : words[i]);
     }
-    if (source_is_address(words[0])) buf_append_str(&command, " --no-follow");
-    if (a->needs_scan) buf_append_str(&command, " --scan");
+    if (r->address.len) buf_append_str(&arguments, " --no-follow");
+    if (a->needs_scan) buf_append_str(&arguments, " --scan");
     for (const struct ctl_option *o = options; o->name; o++) {
-        if (o->flag && *o->flag) buf_printf(&command, " %s", o->name);
+        if (o->flag && *o->flag) buf_printf(&arguments, " %s", o->name);
         if (o->flag || *o->value == NULL) continue;
-        buf_printf(&command, " %s ", o->name);
-        advice_append_word(&command, strcmp(o->name, "--source-password") == 0 ? "PASSWORD"
-                                     : strcmp(o->name, "--source-rename") == 0 ? "NAMES"
-                                                                               : *o->value);
+        buf_printf(&arguments, " %s ", o->name);
+        advice_append_word(&arguments, strcmp(o->name, "--source-password") == 0 ? "PASSWORD"
+                                       : strcmp(o->name, "--source-rename") == 0 ? "NAMES"
+                                                                                 : *o->value);
     }
-    advise_start(words[0], a);
-    texts_add(&a->next, buf_slice(&command), 0);
-    buf_deinit(&command);
+    if (r->address.len && r->uses_rediscli_auth && r->access.password == NULL)
+        buf_append_str(&arguments, " --source-password \"$REDISCLI_AUTH\"");
+    trial_advise(a, buf_cstr(&arguments));
+    buf_deinit(&arguments);
 }
 
-static const char *why_not_obeyed(const struct ctl *c, const char *source, const char *limit,
-                                  uint64_t *keys_max) {
-    if (c->sentinels || c->link.use_tls || c->link.login.user || c->password_file)
-        return "it uses no sentinel. For the source, give --source-user, --source-password or --source-tls";
-    if (strstr(source, "://")) /* not repeated, because it may hold a password */
-        return "give the source as host:port, not as a URL, and put its password into TORC_SOURCE_AUTH";
+static void default_to(char **option, char *value) {
+    if (*option == NULL) *option = value;
+}
+
+/* The command has no deployment to log in to, so the options that torc-ctl shares with redis-cli are for the
+ * source. REDISCLI_AUTH comes last, because it is often set for other servers. */
+static void take_common_options(const struct ctl *c, struct request *r) {
+    struct source_access *access = &r->access;
+    struct tls_conf *tls = &access->link.tls.conf;
+    bool is_from_variable = c->link.login.password == getenv("REDISCLI_AUTH");
+    access->link.use_tls |= c->link.use_tls;
+    default_to(&tls->ca_file, c->link.tls.conf.ca_file);
+    default_to(&tls->client_cert_file, c->link.tls.conf.client_cert_file);
+    default_to(&tls->client_key_file, c->link.tls.conf.client_key_file);
+    default_to(&access->link.login.user, c->link.login.user);
+    if (access->password || access->password_file) return;
+    access->password_file = c->password_file;
+    if (!is_from_variable && c->password_file == NULL) access->password = c->link.login.password;
+    r->uses_rediscli_auth = is_from_variable && c->link.login.password && !getenv("TORC_SOURCE_AUTH");
+}
+
+/* Prints an error and returns false if an argument is wrong. */
+static bool read_request(const struct ctl *c, struct request *r, int count, char **words, const char *limit) {
+    const char *objection = NULL;
+    take_common_options(c, r);
+    bool is_url = strstr(words[0], "://") != NULL;
+    if (is_url) {
+        bool has_password = r->access.password || r->access.password_file || r->uses_rediscli_auth ||
+                            getenv("TORC_SOURCE_AUTH");
+        objection = source_url_parse(&r->url, words[0], has_password, &r->access);
+    }
+    if (is_url || source_is_address(words[0]))
+        buf_append_str(&r->address, is_url ? buf_cstr(&r->url.address) : words[0]);
+    if (c->sentinels) objection = "name the source without -s; it may be a sentinel's host:port";
+    if (r->address.len && count > 1) objection = "name one server, or several snapshots";
     if (limit &&
-        (!source_is_address(source) || !num_parse_uint64(limit, strlen(limit), keys_max) || *keys_max == 0))
-        return "--max-keys needs a positive number, and a host:port as the source";
-    return NULL;
+        (!r->address.len || !num_parse_uint64(limit, strlen(limit), &r->keys_max) || r->keys_max == 0))
+        objection = "--max-keys needs a positive number, and a running server as the source";
+    if (objection) return !ctl_fail("assess", objection);
+    if (!source_access_complete(&r->access, c, "assess")) return false;
+    if (r->uses_rediscli_auth) default_to(&r->access.link.login.password, c->link.login.password);
+    return true;
+}
+
+static int run(struct ctl *c, struct request *r, const struct ctl_option *options, int count, char **words) {
+    struct assessment a = {0};
+    bool ok = r->address.len ? assess_servers(c, r, &a) : snapshots_assess(c, count, words, &a);
+    if (ok) {
+        trial_choose(&a);
+        if (a.next.count == 0) advise(r, options, count, words, &a);
+        (c->json ? assessment_print_json : assessment_print)(&a);
+    }
+    int code = ok ? assessment_has_obstacles(&a) : ctl_fail("assess", c->error);
+    assessment_deinit(&a);
+    return code;
 }
 
 int ctl_assess(struct ctl *c, int count, char **words) {
-    struct source_access access = {0};
-    struct assessment a = {0};
-    uint64_t keys_max = KEYS_MAX_DEFAULT;
+    struct request r = {.keys_max = KEYS_MAX_DEFAULT};
     char *limit = NULL;
     const struct ctl_option options[] = {
-        {"--max-keys", .value = &limit}, SOURCE_ACCESS_OPTIONS(&access), {0}};
-    if (!ctl_take_options(options, &count, words) || count == 0) return CTL_USAGE;
-    bool is_address = source_is_address(words[0]);
-    const char *objection = why_not_obeyed(c, words[0], limit, &keys_max);
-    if (objection) ctl_fail("assess", objection);
-    if (objection || (is_address && count > 1) || !source_access_complete(&access, c, "assess"))
-        return CTL_USAGE;
-    struct shards_spec spec = {.server = words[0], .source_access = &access.link, .is_scanned = true};
-    bool ok = is_address ? assess_servers(c, &spec, keys_max, &a) : snapshots_assess(c, count, words, &a);
-    if (a.next.count == 0) advise_import(options + 1, count, words, &a);
-    if (ok && c->json)
-        assessment_print_json(&a);
-    else if (ok)
-        assessment_print(&a);
-    int code = ok ? assessment_has_obstacles(&a) : ctl_fail("assess", c->error);
-    assessment_deinit(&a);
+        {"--max-keys", .value = &limit}, SOURCE_ACCESS_OPTIONS(&r.access), {0}};
+    bool is_valid =
+        ctl_take_options(options, &count, words) && count > 0 && read_request(c, &r, count, words, limit);
+    int code = is_valid ? run(c, &r, options + 1, count, words) : CTL_USAGE;
+    source_url_deinit(&r.url);
+    buf_deinit(&r.address);
     return code;
 }

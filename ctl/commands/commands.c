@@ -113,6 +113,7 @@ const struct ctl_command ctl_commands[] = {
     {"assess", CTL_TOPIC_DATA, ctl_assess, 1, -1, CTL_OPENS_FILE,
      "assess host:port\tsay what would block a move from Redis or Valkey, and predict the memory; it only "
      "reads\n"
+     "assess URL | socket\tthe same for redis://user:password@host:port, rediss://… or a Unix socket\n"
      "  --max-keys number\thow many keys to examine; the default is 5000000\n"
      "  --source-user, --source-password\tthe source's login; also --source-password-file\n"
      "  --source-tls\tTLS to the source, with --source-cacert, --source-cert, --source-key\n"

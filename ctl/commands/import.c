@@ -149,6 +149,19 @@ static int run(struct import *im, int count, char **words) {
     return source_is_address(words[0]) ? import_servers(im, words[0]) : import_files(im, count, words);
 }
 
+/* `torc-server --daemonize yes` returns before the server answers. */
+static void await_server(struct ctl *c) {
+    struct ctl_link link;
+    ctl_server_link_init(c, &link);
+    CTL_WAIT(w, &c->link, CTL_WAIT_BRIEF_MS) {
+        bool is_starting = ctl_link_reach(&link, c->server, CTL_WAIT_BRIEF_MS)
+                               ? ctl_is_error(&link.reply, ERROR_LOADING)
+                               : link.failed;
+        if (!is_starting) break;
+    }
+    ctl_link_deinit(&link);
+}
+
 int ctl_import(struct ctl *c, int count, char **words) {
     struct import im = {
         .ctl = c, .source_conf.timeout_us = SOURCE_TIMEOUT_US, .live.quiet_us = LIVE_IMPORT_QUIET_AUTO};
@@ -181,6 +194,7 @@ int ctl_import(struct ctl *c, int count, char **words) {
         return CTL_USAGE;
     }
     signal(SIGTTOU, SIG_IGN); /* a terminal may stop a background process that prints */
+    if (c->server) await_server(c);
     int code = target_open(&im.target, c, OPERATION_IMPORT) ? run(&im, count, words) : 1;
     live_import_close(&im.live);
     source_close(&im.source);

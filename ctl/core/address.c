@@ -2,6 +2,7 @@
 #include "ctl/core/address.h"
 #include "common/metrics/info_text.h"
 #include <stdio.h>
+#include <sys/stat.h>
 
 struct address address_make(const char *host, unsigned port) {
     struct address a = {.port = (uint16_t)port};
@@ -14,6 +15,11 @@ bool address_parse(struct address *out, const char *text) {
     *out = (struct address){0};
     snprintf(out->text, sizeof(out->text), "%s", text);
     return slot_map_parse_address(slice_of(text), out->host, &out->port);
+}
+
+bool address_is_socket(const char *text) {
+    struct stat file;
+    return stat(text, &file) == 0 && S_ISSOCK(file.st_mode);
 }
 
 bool address_of_replica(struct address *out, struct slice value) {

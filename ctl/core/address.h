@@ -18,6 +18,8 @@ struct address address_make(const char *host, unsigned port);
 #define ADDRESS_OF(p) address_make((p)->host, (p)->port)
 /* Returns false if the text is not "host:port". out->text has the text either way. */
 bool address_parse(struct address *out, const char *text);
+/* Whether the text is the path of a Unix socket. */
+bool address_is_socket(const char *text);
 /* From the value of a field such as "slave0" in INFO. Returns false for a tool, which has no port. */
 bool address_of_replica(struct address *out, struct slice value);
 

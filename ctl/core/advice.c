@@ -8,7 +8,11 @@ static struct buf file; /* escaped */
 
 void advice_append_word(struct buf *out, const char *word) {
     for (; *word; word++)
-        buf_printf(out, "%s%c", strchr(ADVICE_PLAIN_CHARACTERS, *word) || (*word & 0x80) ? "" : "\\", *word);
+        if (*word == '\n') /* a shell drops it after a backslash */
+            buf_append_str(out, "'\n'");
+        else
+            buf_printf(out, "%s%c", strchr(ADVICE_PLAIN_CHARACTERS, *word) || (*word & 0x80) ? "" : "\\",
+                       *word);
 }
 
 void advice_set_file(const char *path) {

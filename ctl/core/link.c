@@ -96,7 +96,10 @@ static void give_up(struct ctl_link *l) {
 
 bool ctl_link_open(struct ctl_link *l, const char *address) {
     struct address parsed;
-    if (!address_parse(&parsed, address)) {
+    if (address_is_socket(address)) { /* the client knows a path by its slash and the port 0 */
+        snprintf(parsed.host, sizeof(parsed.host), "%s%s", strchr(address, '/') ? "" : "./", address);
+        parsed.port = 0;
+    } else if (!address_parse(&parsed, address)) {
         snprintf(l->why, sizeof(l->why), "'%.100s' is not host:port", address);
         return false;
     }

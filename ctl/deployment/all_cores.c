@@ -38,8 +38,7 @@ static struct sizes choose_sizes(struct ctl *c, unsigned shards, unsigned replic
     return sizes;
 }
 
-/* The first of `count` ports that neither another program nor the proxy has. */
-static unsigned free_ports(unsigned first, unsigned count, unsigned proxy_port) {
+unsigned all_cores_free_ports(unsigned first, unsigned count, unsigned proxy_port) {
     for (unsigned port = first; port < first + count && port <= UINT16_MAX; port++) {
         struct io_addr address;
         io_addr_parse(&address, "127.0.0.1", (uint16_t)port);
@@ -59,23 +58,24 @@ static void print_new_file(struct ctl *c, const struct all_cores_options *option
     unsigned replicas = number_or(options->replicas, 0), port = number_or(options->port, 6379);
     struct sizes sizes = choose_sizes(c, number_or(options->shards, 0), replicas);
     unsigned servers = sizes.shards * (replicas + 1);
-    buf_printf(out,
-               "# 'torc-ctl up' has written this file. After a change, run 'torc-ctl apply'.\n"
-               "machines: [127.0.0.1]\n"
-               "folder: .\n"
-               "shards: %u\n"
-               "replicas: 0\n"
-               "memory: %u%%\n"
-               "ports:\n"
-               "  proxy: 6379\n"
-               "  server: %u\n"
-               "  sentinel: %u\n"
-               "proxy-options:\n"
-               "  bind: \"* -::*\"\n"
-               "  threads: %u\n",
-               sizes.shards, sizes.memory_percent,
-               free_ports(7001, servers < DEPLOYMENT_SHARDS_MAX ? servers : DEPLOYMENT_SHARDS_MAX, port),
-               free_ports(26379, 3, port), sizes.threads);
+    buf_printf(
+        out,
+        "# 'torc-ctl up' has written this file. After a change, run 'torc-ctl apply'.\n"
+        "machines: [127.0.0.1]\n"
+        "folder: .\n"
+        "shards: %u\n"
+        "replicas: 0\n"
+        "memory: %u%%\n"
+        "ports:\n"
+        "  proxy: 6379\n"
+        "  server: %u\n"
+        "  sentinel: %u\n"
+        "proxy-options:\n"
+        "  bind: \"* -::*\"\n"
+        "  threads: %u\n",
+        sizes.shards, sizes.memory_percent,
+        all_cores_free_ports(7001, servers < DEPLOYMENT_SHARDS_MAX ? servers : DEPLOYMENT_SHARDS_MAX, port),
+        all_cores_free_ports(26379, 3, port), sizes.threads);
 }
 
 /* Replaces the line that begins with `key`, or appends one. The first line is a comment. */

@@ -14,5 +14,7 @@ struct all_cores_options {
 bool all_cores_write_file(struct ctl *c, const struct all_cores_options *options, struct buf *path);
 /* The number of shards that this machine would get now. */
 unsigned all_cores_shards(struct io *io, unsigned replicas);
+/* The first of `count` ports in a row, from `first` on, that neither another program nor the proxy has. */
+unsigned all_cores_free_ports(unsigned first, unsigned count, unsigned proxy_port);
 
 #endif

@@ -19,7 +19,8 @@ static bool parse_renames(const char *text, struct texts *pairs) {
 
 bool source_is_address(const char *word) {
     struct address parsed;
-    return access(word, F_OK) != 0 && strchr(word, '/') == NULL && address_parse(&parsed, word);
+    return address_is_socket(word) ||
+           (access(word, F_OK) != 0 && strchr(word, '/') == NULL && address_parse(&parsed, word));
 }
 
 bool source_access_complete(struct source_access *a, const struct ctl *c, const char *command) {

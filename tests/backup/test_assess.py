@@ -1,10 +1,12 @@
 """`torc-ctl assess` predicts the memory of real Redis and Valkey data, names each obstacle, and only reads."""
 import json
 import pathlib
+import re
 import shlex
 
 import pytest
 
+from backup.test_import_hosted import bulk, start_service
 from lib import Certificates, wait_until
 from lib.datasets import PeerCluster, run_tool
 
@@ -48,8 +50,8 @@ def state_of(server):
             [info[field] for field in ("rdb_changes_since_last_save", "total_forks", "sync_full")])
 
 
-def import_as_advised(sandbox, report):
-    target, words = sandbox.server(), shlex.split(report["next"][-1])
+def import_as_advised(sandbox, report, *options):
+    target, words = sandbox.server(*options), shlex.split(report["next"][-1])
     status, output = run_tool(sandbox, "torc-ctl", *words[words.index("import"):], "--server", target.address, "--yes", "--no-compare")
     assert status == 0, output
     return target
@@ -88,7 +90,8 @@ def test_memory_and_obstacles(sandbox, peer, name):
     before = state_of(source)
     full = assess(sandbox, source.address)
     assert state_of(source) == before
-    assert [report["memory_bytes"] for report in (of_file, hosted, full)] == pytest.approx([used] * 3, rel=0.15)
+    assert [of_file["memory_bytes"], hosted["memory_bytes"], full["compressed_bytes"]] == pytest.approx([used] * 3, rel=0.15)
+    assert full["memory_bytes"] == full["uncompressed_bytes"]  # the user "maker" ends compression
     assert "unsure" not in remarks(full, "not_seen") | remarks(hosted, "not_seen")
     found = remarks(full, "obstacles")
     assert "WIDGET.NEW" in found["commands"] and found["modules"] == "widgets" and "widget-v1" in found["data"]
@@ -107,7 +110,12 @@ def test_a_hash_with_a_few_large_fields(sandbox, peer, fields, period, size):
 
 
 @pytest.mark.parametrize("commands, section, kind, expected", [
-    ("CONFIG SET maxmemory-policy allkeys-lru", "notices", "not_copied", "maxmemory-policy"),
+    ("CONFIG SET maxmemory-policy allkeys-lru", "notices", "options", "maxmemory-policy allkeys-lru"),
+    ("CONFIG SET appendfsync always", "notices", "durability", "appendfsync always"),
+    ("CONFIG SET hz 50", "notices", "no_effect", "hz"),
+    ("CONFIG SET protected-mode no", "notices", "left_out", "protected-mode"),
+    ("CONFIG SET primaryauth " + SECRET, "notices", "not_copied", "primaryauth"),
+    ("EVAL return(1) 0; SELECT 1", "with_shards", "pipelines", "SELECT in turn with"),
     ("ACL SETUSER app ~it's ~a\"b (~c +get)", "notices", "not_copied", "user app"),
     ("CONFIG SET lua-enable-insecure-api yes", "notices", "lua_api", "lua-enable-insecure-api"),
     ("MIGRATE 127.0.0.1 {port} nokey 0 100", "notices", "refused", "MIGRATE"),
@@ -167,7 +175,8 @@ def test_a_cluster_and_a_part_of_its_keys(sandbox, peer):
         cluster.run("MSET", *[word for i in range(1000) for word in ("{%s}%04d" % (tag, i), "v" * 60)])
     whole, part = (assess(sandbox, cluster.servers[0].address, *words) for words in ([], ["--max-keys", 2000]))
     assert whole["keys"] == 8000 and whole["obstacles"] == [] and list(remarks(whole, "not_seen")) == ["usage"]
-    assert remarks(whole, "notices") == remarks(part, "notices") == {"cluster_clients": "cluster mode"}
+    assert remarks(whole, "notices") == remarks(part, "notices") and remarks(whole, "notices")["cluster_clients"] == "cluster mode"
+    assert whole["shards"] == 0 and "--cluster" not in whole["next"][0]
     assert part["memory_bytes"] == pytest.approx(whole["memory_bytes"], rel=0.01) and "--max-keys" in remarks(part, "not_seen")["keys"]
 
 
@@ -178,6 +187,7 @@ def test_tls_and_hidden_keys(sandbox, valkey):
     words = [source.address, *(word.replace("--", "--source-", 1) if word.startswith("--") else word for word in tls.cli_options())]
     assert "--source-password" in run_tool(sandbox, "torc-ctl", "assess", *words).output
     assert "--source-tls" in run_tool(sandbox, "torc-ctl", "assess", source.address).output
+    assert assess(sandbox, "rediss://:%s@%s" % (SECRET, source.address), *tls.cli_options()[1:])["keys"] == 1
     for command in "dump", "scan":
         source.run("ACL", "SETUSER", "default", "-" + command)
         report = assess(sandbox, *words, "--source-password", SECRET)
@@ -196,6 +206,101 @@ def test_no_large_value_is_dumped_where_its_size_is_hidden(sandbox, redis8):
     assert "about 2 " in remarks(report, "not_seen")["keys"] and report["memory_bytes"] > 5 * 256 * 8000
 
 
-def test_a_url_is_refused_without_showing_its_password(sandbox):
-    status, output = run_tool(sandbox, "torc-ctl", "assess", "redis://:%s@%s" % (SECRET, sandbox.server().address))
-    assert status == 2 and "not as a URL" in output and SECRET not in output
+def test_every_changed_option_is_named_and_the_trial_gets_it(sandbox, redis8):
+    source = sandbox.server("--repl-diskless-sync-delay", 5, "--save", "3600 1 300 100 60 10000", program=redis8.server)
+    assert "--logfile torc.log\n" in assess(sandbox, source.address)["next"][0] + "\n"
+    changes = {"appendonly": "yes", "appendfsync": "always", "save": "", "timeout": "300", "maxclients": "500", "maxmemory": "100000000",
+               "hash-max-listpack-entries": "1024", "zset-max-listpack-value": "99", "set-max-intset-entries": "999", "lfu-log-factor": "7",
+               "client-output-buffer-limit": "normal 1 2 3 slave 4 5 6 pubsub 7 8 9", "busy-reply-threshold": "77", "slowlog-max-len": "3",
+               "acllog-max-len": "4", "maxmemory-samples": "6", "stream-node-max-entries": "50", "tcp-keepalive": "60"}
+    for name, value in changes.items():
+        source.client().config_set(name, value)
+    source.run("EVAL", "for i = 1, 100 do for k = 1, 1000 do redis.call('HSET', 'orders:' .. i, k, k) end end", 0)
+    text = run_tool(sandbox, "torc-ctl", "assess", source.address).output.split("Next:")[0]
+    assert [name for name in changes if name not in text] == [] and "ziplist" not in text
+    report = assess(sandbox, source.address)
+    words = shlex.split(report["next"][0])
+    target = import_as_advised(sandbox, report, *words[words.index("torc.log") + 1:])
+    assert {name: target.client().config_get(name)[name] for name in changes} == changes
+    assert report["memory_bytes"] == pytest.approx(target.info("memory")["used_memory"], rel=0.15)
+
+
+def test_without_config_the_options_in_info_are_named(sandbox, redis8):
+    source = sandbox.server("--rename-command", "CONFIG", "", "--appendonly", "yes", "--maxmemory", 50000000, "--maxmemory-policy",
+                            "allkeys-lfu", program=redis8.server)
+    report = assess(sandbox, source.address)
+    assert "--maxmemory-policy allkeys-lfu --appendonly yes --maxmemory 50000000" in report["next"][0]
+    assert "appendfsync" in remarks(report, "not_seen")["hidden"]
+
+
+def test_the_ways_to_name_a_source(sandbox, redis8, monkeypatch):
+    path = sandbox.folder / "redis.sock"
+    source = sandbox.server("--unixsocket", path, program=redis8.server, password=SECRET)
+    source.run("SET", "key", 1)
+    source.run("ACL", "SETUSER", "app", "on", ">%s@/%%" % SECRET, "~*", "+@all")
+    for words in (["redis://:%s@%s" % (SECRET, source.address)], ["valkey://%s@%s/3" % (SECRET, source.address)],
+                  ["redis://app:%s%%40/%%25@%s?db=1" % (SECRET, source.address)], ["unix://:%s@%s" % (SECRET, path)],
+                  ["redis://app@" + source.address, "-a", SECRET + "@/%"], [source.address, "--user", "app", "-a", SECRET + "@/%"]):
+        report = assess(sandbox, *words)
+        assert report["keys"] == 1 and "--source-password PASSWORD" in report["next"][-1]
+        assert ("--source-user app" in report["next"][-1]) == ("app" in words or "//app" in words[0])
+    monkeypatch.setenv("REDISCLI_AUTH", SECRET)
+    assert assess(sandbox, source.address)["next"][-1].endswith('--source-password "$REDISCLI_AUTH"')
+    monkeypatch.setenv("REDISCLI_AUTH", "for another server")
+    monkeypatch.setenv("TORC_SOURCE_AUTH", SECRET)
+    monkeypatch.chdir(sandbox.folder)
+    assert import_as_advised(sandbox, assess(sandbox, path.name)).run("DBSIZE") == 1
+
+
+@pytest.mark.parametrize("url, expected", [("http://:%s@127.0.0.1:1", "must begin with"), ("redis://app:%s", "no valid host"),
+                                           ("redis://127.0.0.1:1?password=%s", "leave out"), ("unix://:%s@/dev/null", "not a Unix socket")])
+def test_a_wrong_url_is_refused_without_showing_its_password(sandbox, url, expected):
+    status, output = run_tool(sandbox, "torc-ctl", "assess", url % SECRET)
+    assert status == 2 and expected in output and SECRET not in output
+
+
+def test_a_sentinel_leads_to_its_primary_and_to_failover(sandbox, peer):
+    source, other = sandbox.server(program=peer.server, password=SECRET), sandbox.server(program=peer.server)
+    source.run("SET", "key", 1)
+    sentinel = sandbox.sentinel(program=peer.server, config=["sentinel monitor main %s %d 1" % (source.host, source.port)])
+    report = assess(sandbox, sentinel.address, "-a", SECRET)
+    assert (report["keys"], report["shards"], report["replicas"]) == (1, 1, 2) and source.address in report["next"][-1]
+    sentinel.run("SENTINEL", "MONITOR", "other", other.host, other.port, 1)
+    status, output = run_tool(sandbox, "torc-ctl", "assess", sentinel.address)
+    assert status == 1 and "main at " + source.address in output and "other at " + other.address in output
+
+
+@pytest.mark.parametrize("rate, command_us, commands_per_read, more, shards, reason", [
+    (20000, 1, 1, "", 0, "one server is enough"),
+    (400000, 1, 16, "", 0, "one server is enough"),
+    (20000, 1, 1, "connected_slaves:1", 1, "for failover"),
+    (150000, 1, 1, "", 1, "Without its proxy"),
+    (9500, 100, 1, "", 2, "fill the core"),
+    (100, 1, 1, "total_system_memory:1000000", 2, "fill a machine")])
+def test_the_load_decides_the_shards(sandbox, rate, command_us, commands_per_read, more, shards, reason):
+    calls = rate * 10
+    info = ["uptime_in_seconds:86400", "instantaneous_ops_per_sec:%d" % rate, "total_commands_processed:%d" % calls, more,
+            "total_reads_processed:%d" % (calls // commands_per_read), "cmdstat_get:calls=%d,usec=%d" % (calls, calls * command_us), ""]
+    report = assess(sandbox, start_service(sandbox, sandbox.server(), INFO=bulk("\r\n".join(info))))
+    assert (report["commands_per_second"], report["shards"]) == (rate, shards) and reason in report["advice"]
+    assert re.search(r"shards: %d, replicas: 2" % shards if shards else "torc-server", report["next"][0])
+
+
+def test_the_replies_of_redis_6_and_redis_stack(sandbox):
+    info = "redis_version:6.2.6\r\nmodule:name=redisgears_2\r\n" + "".join(
+        "cmdstat_%s:calls=1,usec=1\r\n" % name for name in ("client", "config", "xgroup", "script"))
+    replies = {"INFO": bulk(info), "ACL": b"*1\r\n" + bulk("user app on ~* &* -@all +@string -stralgo +host: +memory +post -keys"),
+               "CONFIG": b"*4\r\n" + b"".join(map(bulk, ["hash-max-ziplist-entries", "1024", "zset-max-ziplist-entries", "128"]))}
+    source = sandbox.server()
+    report = assess(sandbox, start_service(sandbox, source, TFUNCTION=b"*0\r\n", **replies))
+    notices = remarks(report, "notices")
+    assert report["obstacles"] == [] and "refused" not in notices and notices["options"] == "hash-max-listpack-entries 1024"
+    report = assess(sandbox, start_service(sandbox, source, TFUNCTION=b"*1\r\n" + bulk("library"), **replies))
+    assert remarks(report, "obstacles") == {"modules": "redisgears_2"}
+
+
+def test_a_file_name_with_a_newline_survives_the_shell(sandbox):
+    source = sandbox.server()
+    source.run("SAVE")
+    path = (source.folder / "dump.rdb").rename(sandbox.folder / "two\nlines.rdb")
+    assert assess(sandbox, path)["next"][-1].endswith("two'\n'lines.rdb")

@@ -40,6 +40,7 @@ MISTAKES = [
     (START + "ports: {proxy: 8001, metrics-offset: 1000}\n", 3, "needed twice"),
     (START + "# caf\udce9\n", 3, "UTF-8"),
     (START + "options:\n  user: caf\u00e9 on #%s ~* +@all\n" % ("0f" * 32), 4, "whole value in quotes"),
+    ((START + "options:\n  user: app on #%s ~* +@all\n" % ("0f" * 32)).replace("\n", "\r"), 4, "whole value in quotes"),
     (START + "options: {<<: 5}\n", 3, "another mapping"),
     (START + "options: &self {<<: *self}\n", 3, "another mapping"),
     ("machines: [::1]\n", 1, "needs quotes"),

@@ -6,7 +6,7 @@ import re
 import pytest
 import redis
 
-from lib import Operator, page_blocks, page_text
+from lib import Operator, page_blocks, page_text, wait_until
 from lib.manual import Block
 
 PAGE = "../getting-started/try-your-application.md"
@@ -21,7 +21,8 @@ def session(number):
 
 
 def session_store(sandbox, program):
-    server = sandbox.server(program=program, port=6379)
+    server = sandbox.server("--appendonly", "yes", "--appendfsync", "always", "--save", "3600 1 300 100 60 10000",
+                            "--repl-diskless-sync-delay", 5, program=program, port=6379)
     client = server.client()
     for first in range(0, SESSIONS, 1000):
         client.mset({"session:%d" % number: session(number) for number in range(first, first + 1000)})
@@ -38,7 +39,7 @@ def without_figures(text):
 def test_assess_and_run_on_a_copy(sandbox, redis8):
     source, operator = session_store(sandbox, redis8.server), Operator(sandbox)
     operator.variables.update(SOURCE=source.address)
-    of_server, of_files, start, inspect, stop = page_blocks(PAGE)
+    of_server, of_files, start, inspect, stop, _ = page_blocks(PAGE)
 
     printed = re.search(r"(?s)```text\n(.*?)```", page_text(PAGE))[1]
     output = operator.run(of_server)
@@ -65,5 +66,25 @@ def test_the_next_commands_allow_for_many_databases(sandbox, redis8):
     try:
         operator.run(Block(None, commands), answer="y\ny\n")
         assert redis.Redis(port=6380, db=20).get("key") == b"value"
+    finally:
+        operator.run(page_blocks(PAGE)[-2])
+
+
+@pytest.mark.usefixtures("network")
+def test_a_source_with_a_replica_leads_to_a_shard_with_its_options_and_the_predicted_memory(sandbox, redis8):
+    source, operator = session_store(sandbox, redis8.server), Operator(sandbox)
+    source.run("CONFIG", "SET", "timeout", 500, "maxmemory", "200mb", "repl-diskless-sync-delay", 0)
+    source.run("ACL", "SETUSER", "app", "on", "~cart:*", "+get")  # the prediction is then without compression
+    sandbox.server(program=redis8.server).follow(source)
+    report = json.loads(operator.run(Block(None, "torc-ctl --json assess %s\n" % source.address)).splitlines()[-1])
+    try:
+        operator.run(Block(None, "\n".join(report["next"]) + "\n"), answer="y\n")
+        primary = redis.Redis(port=7001, decode_responses=True)
+        assert primary.config_get("appendfsync") == {"appendfsync": "always"} and primary.info()["connected_slaves"] == 2
+        assert "\ntimeout 500\n" in next((sandbox.folder / "trial/proxy").glob("*.conf")).read_text()
+        assert redis.Redis(port=6380).dbsize() == SESSIONS
+        primary.config_set("string-compression", "no")
+        wait_until(lambda: primary.info()["compression_strings"] == 0, "no value is compressed")
+        assert report["memory_bytes"] == pytest.approx(primary.info()["used_memory"], rel=0.15)
     finally:
         operator.run(page_blocks(PAGE)[-1])
