@@ -4,6 +4,7 @@
 #include "ctl/assess/load.h"
 #include "common/base/split.h"
 #include <math.h>
+#include <stdlib.h>
 
 #define READ_US              10.0 /* one read from a client's connection, with its reply */
 #define READ_BEHIND_PROXY_US 2.0  /* the same; the proxy sends the requests of many clients together */
@@ -21,6 +22,15 @@ static double mean_command_us(struct slice commandstats) {
     return calls > 0 ? us / calls : COMMAND_US_GUESS;
 }
 
+/* The times in commandstats include waits, and count the commands in a script or MULTI twice. The process's
+ * CPU time bounds them. */
+static double cpu_us(const struct shard *sh) {
+    char user[32], system[32];
+    ctl_info_field(buf_slice(&sh->info), "used_cpu_user", user, sizeof(user));
+    ctl_info_field(buf_slice(&sh->info), "used_cpu_sys", system, sizeof(system));
+    return user[0] ? 1e6 * (strtod(user, NULL) + strtod(system, NULL)) : INFINITY;
+}
+
 void load_add(struct shard *sh, struct slice commandstats, struct assessment *a) {
     if (!info_text_has(buf_slice(&sh->info), "instantaneous_ops_per_sec")) return;
     double commands = fmax(1, (double)shard_number(sh, "total_commands_processed"));
@@ -30,8 +40,9 @@ void load_add(struct shard *sh, struct slice commandstats, struct assessment *a)
         (double)(shard_number(sh, "total_net_input_bytes") + shard_number(sh, "total_net_output_bytes"));
     double reads = (double)shard_number(sh, "total_reads_processed");
     double reads_per_command = reads > 0 ? fmin(1, reads / commands) : 1; /* pipelines lower it */
-    /* The source counts the commands in a script or MULTI twice, but has only one core to run them. */
-    double cores = fmin(1, rate * (mean_command_us(commandstats) + BYTE_US * bytes / commands) / 1e6);
+    double command_us =
+        fmin(mean_command_us(commandstats) + BYTE_US * bytes / commands, cpu_us(sh) / commands);
+    double cores = fmin(1, rate * command_us / 1e6); /* the source runs its commands on one core */
     a->load.is_known = true;
     a->load.commands_per_second += rate;
     a->load.cores_alone += cores + rate * reads_per_command * READ_US / 1e6;

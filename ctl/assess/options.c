@@ -196,7 +196,7 @@ static enum remark remark_for(const struct comparison *c, const char *name, stru
     return name_matches_any(name, of_durability) ? REMARK_DURABILITY : REMARK_OPTIONS;
 }
 
-/* Where the source's shards disagree, the report names all values, and the trial gets the first. */
+/* Where the source's shards disagree, the report names all values, and the trial gets one. */
 static void judge(struct comparison *c, const char *name, struct slice value) {
     struct assessment *a = c->a;
     enum remark remark = remark_for(c, name, value);
@@ -211,12 +211,17 @@ static void judge(struct comparison *c, const char *name, struct slice value) {
     if (has_effect(&c->proxy, name)) add_pair(&a->proxy_options, slice_of(name), value);
 }
 
+static int by_name(const void *a, const void *b) {
+    return strcmp(((const struct text *)a)->bytes, ((const struct text *)b)->bytes);
+}
+
 void options_assess(struct shards *from, struct assessment *a) {
     struct comparison c = {.a = a};
     describe(PROCESS_SERVER, REDIS_DEFAULTS, &c.server, a);
     describe(PROCESS_PROXY, "sentinels 127.0.0.1:26379\n", &c.proxy, a);
     for (unsigned i = 0; i < from->count; i++)
         compare_shard(&c, &from->all[i]);
+    if (c.differing.count) qsort(c.differing.items, c.differing.count / 2, 2 * sizeof(struct text), by_name);
     remove_refused(&c);
     for (size_t i = 0; i < c.differing.count; i += 2)
         judge(&c, c.differing.items[i].bytes, text_slice(&c.differing.items[i + 1]));

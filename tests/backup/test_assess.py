@@ -187,7 +187,7 @@ def test_tls_and_hidden_keys(sandbox, valkey):
     words = [source.address, *(word.replace("--", "--source-", 1) if word.startswith("--") else word for word in tls.cli_options())]
     assert "--source-password" in run_tool(sandbox, "torc-ctl", "assess", *words).output
     assert "--source-tls" in run_tool(sandbox, "torc-ctl", "assess", source.address).output
-    assert assess(sandbox, "rediss://:%s@%s" % (SECRET, source.address), *tls.cli_options()[1:])["keys"] == 1
+    assert assess(sandbox, "rediss://:%s@%s" % (SECRET, source.address), *(word for word in words[1:] if word != "--source-tls"))["keys"] == 1
     for command in "dump", "scan":
         source.run("ACL", "SETUSER", "default", "-" + command)
         report = assess(sandbox, *words, "--source-password", SECRET)
@@ -211,11 +211,11 @@ def test_every_changed_option_is_named_and_the_trial_gets_it(sandbox, redis8):
     assert "--logfile torc.log\n" in assess(sandbox, source.address)["next"][0] + "\n"
     changes = {"appendonly": "yes", "appendfsync": "always", "save": "", "timeout": "300", "maxclients": "500", "maxmemory": "100000000",
                "hash-max-listpack-entries": "1024", "zset-max-listpack-value": "99", "set-max-intset-entries": "999", "lfu-log-factor": "7",
-               "client-output-buffer-limit": "normal 1 2 3 slave 4 5 6 pubsub 7 8 9", "busy-reply-threshold": "77", "slowlog-max-len": "3",
+               "client-output-buffer-limit": "normal 90000000 0 0 slave 0 0 0 pubsub 7 8 9", "busy-reply-threshold": "77", "slowlog-max-len": "3",
                "acllog-max-len": "4", "maxmemory-samples": "6", "stream-node-max-entries": "50", "tcp-keepalive": "60"}
     for name, value in changes.items():
         source.client().config_set(name, value)
-    source.run("EVAL", "for i = 1, 100 do for k = 1, 1000 do redis.call('HSET', 'orders:' .. i, k, k) end end", 0)
+    source.run("EVAL", "for i = 1, 200 do for k = 1, 600 do redis.call('HSET', 'orders:' .. i, k, k) end end", 0)
     text = run_tool(sandbox, "torc-ctl", "assess", source.address).output.split("Next:")[0]
     assert [name for name in changes if name not in text] == [] and "ziplist" not in text
     report = assess(sandbox, source.address)
@@ -229,7 +229,7 @@ def test_without_config_the_options_in_info_are_named(sandbox, redis8):
     source = sandbox.server("--rename-command", "CONFIG", "", "--appendonly", "yes", "--maxmemory", 50000000, "--maxmemory-policy",
                             "allkeys-lfu", program=redis8.server)
     report = assess(sandbox, source.address)
-    assert "--maxmemory-policy allkeys-lfu --appendonly yes --maxmemory 50000000" in report["next"][0]
+    assert "--appendonly yes --maxmemory-policy allkeys-lfu --maxmemory 50000000" in report["next"][0]
     assert "appendfsync" in remarks(report, "not_seen")["hidden"]
 
 
@@ -276,6 +276,7 @@ def test_a_sentinel_leads_to_its_primary_and_to_failover(sandbox, peer):
     (20000, 1, 1, "connected_slaves:1", 1, "for failover"),
     (150000, 1, 1, "", 1, "Without its proxy"),
     (9500, 100, 1, "", 2, "fill the core"),
+    (9500, 100, 1, "used_cpu_sys:0.5\r\nused_cpu_user:1.5", 0, "one server is enough"),
     (100, 1, 1, "total_system_memory:1000000", 2, "fill a machine")])
 def test_the_load_decides_the_shards(sandbox, rate, command_us, commands_per_read, more, shards, reason):
     calls = rate * 10

@@ -32,7 +32,8 @@ PORTS = {"6379": "server", "26379": "sentinel", "7379": "proxy"}
 CONFIG_FILES = {"server": "redis.conf", "sentinel": "sentinel.conf", "proxy": "proxy.conf"}
 FOLDERS = {"/etc/torc": "etc", "/var/lib/torc": "data", "/usr/local/bin": "bin"}
 EXAMPLE = re.compile(r"\b(?:10\.0\.0\.(?P<host>\d+)(?P<between>:| | -p ))?(?P<port>%s)\b|%s" % ("|".join(PORTS), "|".join(FOLDERS)))
-PRELUDE = 'set -aeu; systemctl() { echo "$*" >&%(fd)d; read -r -u %(fd)d; }\n'
+# An empty line tells that the shell ends, because a daemon that it has started keeps the descriptor open.
+PRELUDE = 'set -aeu; trap "echo >&%(fd)d" EXIT; systemctl() { echo "$*" >&%(fd)d; read -r -u %(fd)d; }\n'
 
 # place: "server", "sentinel", "proxy", "machine", "once", or None without a marker
 Block = collections.namedtuple("Block", "place commands")
@@ -149,6 +150,8 @@ class Operator:
             ours.settimeout(TIMEOUT_S)
             try:
                 for request in ours.makefile():
+                    if request == "\n":
+                        break
                     self.systemctl(host, *request.split())
                     ours.sendall(b"\n")
                 status = shell.wait()

@@ -76,9 +76,11 @@ def test_a_source_with_a_replica_leads_to_a_shard_with_its_options_and_the_predi
     source.run("CONFIG", "SET", "timeout", 500, "maxmemory", "200mb", "repl-diskless-sync-delay", 0)
     source.run("ACL", "SETUSER", "app", "on", "~cart:*", "+get")  # the prediction is then without compression
     sandbox.server(program=redis8.server).follow(source)
-    report = json.loads(operator.run(Block(None, "torc-ctl --json assess %s\n" % source.address)).splitlines()[-1])
+    operator.variables.update(SOURCE=source.address)
+    report = json.loads(operator.run(Block(None, "torc-ctl --json assess $SOURCE --max-keys 5000\n")).splitlines()[-1])
+    (sandbox.folder / "next.sh").write_text("\n".join(report["next"]) + "\n")
     try:
-        operator.run(Block(None, "\n".join(report["next"]) + "\n"), answer="y\n")
+        operator.run(Block(None, "bash -e next.sh\n"), answer="y\n")
         primary = redis.Redis(port=7001, decode_responses=True)
         assert primary.config_get("appendfsync") == {"appendfsync": "always"} and primary.info()["connected_slaves"] == 2
         assert "\ntimeout 500\n" in next((sandbox.folder / "trial/proxy").glob("*.conf")).read_text()
