@@ -17,7 +17,8 @@
 #define REPLICAS_MAX      15
 #define DATABASES_DEFAULT 16
 #define BACKLOG_DEFAULT   (1 << 20)
-#define SHARD_BYTES       1000000 /* what an empty shard needs beyond an empty server */
+#define SHARD_BYTES       1000000     /* what an empty shard needs beyond an empty server */
+#define AOF_BYTES         (256 << 10) /* the buffer of the append-only file */
 #define FOLDER            "trial"
 #define DEPLOYMENT_FILE   FOLDER "/deployment.yaml"
 
@@ -53,6 +54,7 @@ void trial_choose(struct assessment *a) {
         buf_printf(&a->advice, "one server%s. For failover, run one shard with two replicas",
                    a->load.is_known ? " is enough" : ", unless your load fills its core");
         a->shards = 0;
+        if (options_value(a, "appendonly")) add_memory(a, AOF_BYTES);
         return;
     }
     a->replicas = (unsigned)fmin(REPLICAS_MAX, fmax(REPLICAS, required_replicas));

@@ -79,9 +79,10 @@ def test_files_from_other_editors_give_the_same_configuration(sandbox):
     assert machine.client(deployment.settings["ports"]["server"]).config_get("appendonly", "save") == {"appendonly": "yes", "save": ""}
     server = machine.folder / ("server-%d" % deployment.settings["ports"]["server"]) / "torc.conf"
     text, expected = machine.file.read_text(), server.read_text()
-    (sandbox.folder / "password").write_bytes((deployment.password + "\r\n\r\n").encode("utf-8-sig"))
+    (sandbox.folder / "password").write_bytes((deployment.password + "\r\n\r\n \r\n").encode("utf-8-sig"))
     for variant in (text.replace("\n", "\r\n").encode("utf-8-sig"), text.replace("\n", "\r\n").encode("utf-16"),
-                    text.replace(": ", ":\t").replace("\n", " \t\n").encode(), ("---\n" + text).rstrip().encode()):
+                    text.replace(": ", ":\t").replace("\n", " \t\n").encode(), ("---\n" + text).rstrip().encode(),
+                    ("# a comment\n" + text).replace("\n", "\r").encode()):
         machine.file.write_bytes(variant)
         server.write_text("")
         machine.up()
