@@ -17,7 +17,7 @@
 #define REPLICAS_MAX      15
 #define DATABASES_DEFAULT 16
 #define BACKLOG_DEFAULT   (1 << 20)
-#define SHARD_BYTES       1000000     /* what an empty shard needs beyond an empty server */
+#define SHARD_BYTES       3300000 /* what an empty shard needs beyond an empty server, mostly for its slots */
 #define AOF_BYTES         (256 << 10) /* the buffer of the append-only file */
 #define FOLDER            "trial"
 #define DEPLOYMENT_FILE   FOLDER "/deployment.yaml"

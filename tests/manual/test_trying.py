@@ -87,6 +87,6 @@ def test_a_source_with_a_replica_leads_to_a_shard_with_its_options_and_the_predi
         assert redis.Redis(port=6380).dbsize() == SESSIONS
         primary.config_set("string-compression", "no")
         wait_until(lambda: primary.info()["compression_strings"] == 0, "no value is compressed")
-        assert report["memory_bytes"] == pytest.approx(primary.info()["used_memory"], rel=0.15)
+        assert report["memory_bytes"] == pytest.approx(primary.info()["used_memory"], rel=0.08)
     finally:
         operator.run(page_blocks(PAGE)[-1])
