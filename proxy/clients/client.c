@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/connection/fieldsets.h"
+#include "common/connection/login.h"
 #include "common/io/io_hangup.h"
 #include "common/io/io_send_now.h"
 #include "proxy/core/credentials.h"
@@ -138,8 +139,9 @@ void client_queue(struct client *c, struct request *r, size_t cost) {
 }
 
 static bool over_limits(const struct client *c) {
+    uint64_t unsent = outlet_waiting(&c->out);
     return c->queued >= QUEUED_MAX || c->queued_bytes >= QUEUED_BYTES_MAX ||
-           outlet_waiting(&c->out) >= UNSENT_MAX;
+           (unlikely(unsent > LOGIN_UNSENT_MAX) && (unsent >= UNSENT_MAX || client_needs_auth(c)));
 }
 
 void client_wake(struct client *c) {
@@ -533,6 +535,20 @@ static void check_unread(struct client *c, int64_t now_us) {
     client_close(c, false);
 }
 
+/* The client's commands wait, and so does a send to it. */
+static void check_stall(struct client *c, int64_t stalled_us) {
+    if (!client_needs_auth(c)) {
+        if (stalled_us <= STALLED_US) return;
+        c->flags |= CLIENT_SENDS_AHEAD;
+        settle(c);
+    } else if (stalled_us > LOGIN_STALL_US) {
+        log_warning(c->thread->log, "Closing client %llu, which has not logged in and does not read",
+                    (unsigned long long)c->id);
+        c->thread->stats.unread++;
+        client_close(c, false);
+    }
+}
+
 void client_tend(struct client *c, int64_t now_us) {
     int64_t timeout_us = (int64_t)c->thread->conf->timeout_s * 1000000;
     bool waits = c->first || c->listens || c->flags & CLIENT_MONITORS || client_is_paused(c);
@@ -544,11 +560,8 @@ void client_tend(struct client *c, int64_t now_us) {
         c->clients->hooks->rests(c);
     /* WAIT takes no job and is mostly brief, so settle does not ask about it. */
     if (has_input_behind_blocking(c)) c->clients->hooks->may_depart(c);
-    if (c->wait && !(c->flags & (CLIENT_CLOSE_WHEN_SENT | CLIENT_EOF)) && io_stream_sending(&c->stream) &&
-        now_us - c->active_us > STALLED_US) {
-        c->flags |= CLIENT_SENDS_AHEAD;
-        settle(c);
-    }
+    if (c->wait && !(c->flags & (CLIENT_CLOSE_WHEN_SENT | CLIENT_EOF)) && io_stream_sending(&c->stream))
+        check_stall(c, now_us - c->active_us);
 }
 
 void client_flush(struct client *c) {

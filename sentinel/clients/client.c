@@ -1,5 +1,5 @@
 /* One client connection. Input is buffered, and each complete command runs at once unless the client is
- * blocked. Replies collect in the outlet and are sent at the end of the turn.
+ * blocked or clogged. Replies collect in the outlet and are sent at the end of the turn.
  *
  * Closing only starts the release of the stream. The client is freed in on_closed, in a later callback, so
  * a command may close any client, including its own. */
@@ -7,6 +7,7 @@
 #include "common/acl/user.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/connection/login.h"
 #include <stdio.h>
 
 #define MAGIC      0x5e11c11eu
@@ -82,10 +83,15 @@ static void run(struct client *c, const struct resp_command *command) {
     client_mark_dirty(c);
 }
 
+/* A clogged client's input waits until it has read its replies. */
+static bool is_clogged(const struct client *c) {
+    return !(c->flags & CLIENT_AUTHENTICATED) && outlet_waiting(&c->out) > LOGIN_UNSENT_MAX;
+}
+
 static void run_all(struct client *c) {
     size_t at = 0, used = 0;
     enum resp_result result = RESP_MORE;
-    while (!(c->flags & (CLIENT_CLOSE_AFTER_REPLY | CLIENT_CLOSED | CLIENT_BLOCKED))) {
+    while (!(c->flags & (CLIENT_CLOSE_AFTER_REPLY | CLIENT_CLOSED | CLIENT_BLOCKED)) && !is_clogged(c)) {
         struct resp_command command;
         result = resp_parse(&c->parser, &c->clients->arena, c->in.ptr + at, c->in.len - at, &used, &command);
         if (result == RESP_ERR) break;
@@ -102,6 +108,15 @@ static void run_all(struct client *c) {
     if (at && c->in.len) memmove(c->in.ptr, c->in.ptr + at, c->in.len);
     if (c->in.len == 0) buf_recycle(&c->in);
     resp_arena_reset(&c->clients->arena);
+    if (c->flags & CLIENT_CLOSED) return;
+    if (is_clogged(c)) {
+        c->flags |= CLIENT_CLOGGED;
+        io_stream_recv_pause(&c->stream);
+    } else if (c->flags & CLIENT_CLOGGED) {
+        c->flags &= ~(uint32_t)CLIENT_CLOGGED;
+        io_stream_recv_resume(&c->stream);
+        if (c->flags & CLIENT_EOF) client_close(c, true);
+    }
 }
 
 void client_block(struct client *c) {
@@ -131,7 +146,9 @@ static void on_recv(struct io_stream *s, struct io_buf buf) {
 }
 
 static void on_eof(struct io_stream *s, int error) {
-    client_close(client_of(s), error == 0);
+    struct client *c = client_of(s);
+    c->flags |= CLIENT_EOF;
+    if (error || !(c->flags & CLIENT_CLOGGED)) client_close(c, error == 0);
 }
 
 /* --- output --- */
@@ -149,6 +166,13 @@ void client_flush(struct client *c) {
     if (c->flags & CLIENT_CLOSE_AFTER_REPLY && outlet_waiting(&c->out) == 0) client_close(c, true);
 }
 
+void client_check_login_stall(struct client *c, int64_t now_us) {
+    if (!is_clogged(c) || c->flags & CLIENT_CLOSED || now_us - c->active_us <= LOGIN_STALL_US) return;
+    log_warning(c->clients->log, "Closing client %llu, which has not logged in and does not read",
+                (unsigned long long)c->id);
+    client_close(c, false);
+}
+
 static void on_sent(struct io_stream *s, size_t bytes, int error) {
     struct client *c = client_of(s);
     c->clients->bytes_out += bytes;
@@ -156,6 +180,7 @@ static void on_sent(struct io_stream *s, size_t bytes, int error) {
         client_close(c, false);
     else if (outlet_on_sent(&c->out, bytes) || c->flags & CLIENT_CLOSE_AFTER_REPLY)
         client_mark_dirty(c);
+    if (c->flags & CLIENT_CLOGGED) run_all(c);
 }
 
 static const struct io_stream_ops stream_ops = {

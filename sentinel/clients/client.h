@@ -24,12 +24,14 @@ enum client_flag {
     CLIENT_AUTHENTICATED = 1 << 0,     /* has logged in, or needs no login */
     CLIENT_CLOSE_AFTER_REPLY = 1 << 1, /* close once all pending output is sent */
     CLIENT_CLOSED = 1 << 2,
+    CLIENT_CLOGGED = 1 << 3,    /* it has not logged in, and its input waits until its replies have left */
     CLIENT_REPLY_OFF = 1 << 4,  /* CLIENT REPLY OFF */
     CLIENT_REPLY_SKIP = 1 << 5, /* CLIENT REPLY SKIP: drop the next reply */
     CLIENT_IS_PEER = 1 << 6,    /* another sentinel; exempt from the idle timeout */
     CLIENT_BLOCKED = 1 << 7,    /* waits for the reply to one command; no further command runs meanwhile */
     CLIENT_RUNNING = 1 << 8,    /* one of its commands is on the call stack */
     CLIENT_REDIRECTS = 1 << 9,  /* has sent CLIENT CAPA redirect; only filters look at it */
+    CLIENT_EOF = 1 << 10,       /* it sends nothing more */
 };
 
 struct client {
@@ -116,6 +118,8 @@ const struct client *clients_proxy_without_queue_pins(const struct clients *cs);
 void client_unblock(struct client *c);
 void client_mark_dirty(struct client *c); /* schedules its output for clients_flush */
 void client_flush(struct client *c);
+/* Closes the client if it has not logged in and does not read. */
+void client_check_login_stall(struct client *c, int64_t now_us);
 
 /* --- authentication and ACL checks (access.c) ---
  *

@@ -118,9 +118,10 @@ void clients_flush(struct clients *cs) {
 
 void clients_tick(struct clients *cs) {
     int64_t now_us = io_now_us(cs->io), timeout_us = (int64_t)cs->conf->timeout_s * 1000000;
-    if (timeout_us == 0) return;
     LIST_EACH(struct client, c, &cs->all, all) {
-        if (!client_is_subscribed(c) && !(c->flags & CLIENT_IS_PEER) && now_us - c->active_us > timeout_us)
+        client_check_login_stall(c, now_us);
+        if (timeout_us && !client_is_subscribed(c) && !(c->flags & CLIENT_IS_PEER) &&
+            now_us - c->active_us > timeout_us)
             client_close(c, false);
     }
 }

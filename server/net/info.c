@@ -47,6 +47,7 @@ static void look_at_some(struct net *net, int64_t ticks, int64_t now_ms) {
         if (unlikely(net->memory.is_short)) client_tell_of_replies(c);
         if (is_idle(net, c, now_ms)) client_close_soon(c, "Closing idle client");
         if (c->soft_since_ms) client_check_output_limit(c);
+        if (c->state & CLIENT_CLOGGED) client_check_login_stall(c);
         /* Who waits and has sent too much ahead is read from now and then all the same: behind it may be the
          * end of the connection. */
         bool has_room = !client_is_shared(c) || client_query_bytes(c) < net->conf.query_limit / 2;

@@ -310,9 +310,9 @@ static bool detach_early(struct client *c, struct io_buf buf) {
 /* --- receiving --- */
 
 /* Many clients send a whole pipeline before they read. While the server waits for such a client to read, it
- * must go on receiving. */
+ * must go on receiving, unless the client has not logged in. */
 static bool may_send_ahead(const struct client *c) {
-    return c->state & CLIENT_CLOGGED && !client_is_shared(c);
+    return c->state & CLIENT_CLOGGED && !client_is_shared(c) && !(c->session.flags & SESSION_NEEDS_AUTH);
 }
 
 /* Call after the query has changed its size. */

@@ -298,6 +298,8 @@ bool client_is_shared(const struct client *c);  /* pacing.c: a proxy's connectio
 bool client_is_clogged(const struct client *c); /* pacing.c: its commands wait for its unsent output */
 /* Closes it soon if it is over a limit for its class. */
 void client_check_output_limit(struct client *c);
+/* Closes a clogged client soon if it has not logged in and does not read. */
+void client_check_login_stall(struct client *c);
 void net_gate_opened(void *owner);
 void net_gate_failed(void *owner, const char *error);
 /* The same where replicas are waited for; the second looks for who has waited too long. */

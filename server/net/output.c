@@ -14,6 +14,7 @@
  * change that order (postponed.c). */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/connection/login.h"
 #include "common/resp/resp_reply.h"
 #include "server/exec/halt.h"
 #include "server/exec/numbered.h"
@@ -86,6 +87,17 @@ static size_t bytes_per_subscription(const struct client *c, size_t bytes) {
     return bytes / MIN(MAX(count, 1), SHARED_LIMITS_MAX);
 }
 
+static void close_for_output(struct client *c) {
+    if (c->session.flags & SESSION_CLOSE_NOW) return;
+    struct buf line = {0};
+    client_describe(c, &line);
+    log_warning(c->net->log, "Client %s scheduled to be closed ASAP for overcoming of output buffer limits.",
+                buf_cstr(&line));
+    buf_deinit(&line);
+    c->net->stats.output_limit_closed++;
+    client_close_soon(c, NULL);
+}
+
 void client_check_output_limit(struct client *c) {
     struct net *net = c->net;
     const struct conf_output_limit *limit = limit_of(c);
@@ -106,14 +118,13 @@ void client_check_output_limit(struct client *c) {
     } else {
         c->soft_since_ms = 0;
     }
-    if (likely(!over) || (c->session.flags & SESSION_CLOSE_NOW)) return;
-    struct buf line = {0};
-    client_describe(c, &line);
-    log_warning(net->log, "Client %s scheduled to be closed ASAP for overcoming of output buffer limits.",
-                buf_cstr(&line));
-    buf_deinit(&line);
-    net->stats.output_limit_closed++;
-    client_close_soon(c, NULL);
+    if (unlikely(over)) close_for_output(c);
+}
+
+void client_check_login_stall(struct client *c) {
+    if (c->session.flags & SESSION_NEEDS_AUTH && io_stream_sending(&c->stream) &&
+        net_now_ms(c->net) - c->active_ms > LOGIN_STALL_US / 1000)
+        close_for_output(c);
 }
 
 /* Gives back the chunks from `chunk` up to `end`. */
