@@ -171,6 +171,11 @@ void compactor_purge(struct compactor *c) {
     compactor_review(c);
 }
 
+void compactor_hurry(struct compactor *c) {
+    compactor_purge(c);
+    if (c->phase != COMPACTOR_IDLE) c->effort = c->conf.cycle_max;
+}
+
 /* --- steps --- */
 
 int64_t compactor_slice_us(const struct compactor *c, int64_t requests_us) {

@@ -46,6 +46,8 @@ void compactor_review(struct compactor *c);
 void compactor_turn(struct compactor *c);
 /* Releases all idle slabs, in the coming slices (MEMORY PURGE). */
 void compactor_purge(struct compactor *c);
+/* The same for requests that wait for the memory. A pass also gets the greatest effort. */
+void compactor_hurry(struct compactor *c);
 
 static inline bool compactor_has_work(const struct compactor *c) {
     return c->upkeep || c->phase != COMPACTOR_IDLE;

@@ -76,6 +76,11 @@ size_t budget_spare_bytes(const struct memory_budget *b, size_t reply_bytes) {
                        bytes + b->neighbours.allotted_bytes + PROCESS_BYTES * (b->neighbours.count + 1));
 }
 
+size_t budget_resident_spare_bytes(const struct memory_budget *b, size_t reply_bytes, size_t resident_bytes) {
+    size_t counted = (size_t)MAX(b->allocated->used, 0) + PROCESS_BYTES;
+    return bytes_above(budget_spare_bytes(b, reply_bytes), bytes_above(resident_bytes, counted));
+}
+
 /* --- allowances beside the data --- */
 
 size_t budget_assured_working_room(const struct memory_budget *b) {

@@ -29,6 +29,8 @@ bool budget_data_fills_machine(const struct memory_budget *b);
 bool budget_buffer_fills_machine(const struct memory_budget *b, uint64_t buffer_bytes);
 /* What the process can still allocate; SIZE_MAX: unknown. */
 size_t budget_spare_bytes(const struct memory_budget *b, size_t reply_bytes);
+/* That, less the memory which the process has freed, but which is still resident. */
+size_t budget_resident_spare_bytes(const struct memory_budget *b, size_t reply_bytes, size_t resident_bytes);
 
 /* --- allowances beside the data --- */
 
