@@ -3,9 +3,9 @@
  *      sample ──► samples keys drawn ──► candidates, the best of all that were drawn ──► the best of them
  * goes
  *
- * Each eviction draws `maxmemory-samples` keys from every database that has candidates. Those that are better
- * than the worst candidate take its place, so that a good one which loses against a better one is not
- * forgotten: what goes is the best of hundreds of keys and not of five. A policy's score says how good:
+ * Each eviction draws at least `maxmemory-samples` keys from every database that has candidates. Those that
+ * are better than the worst candidate take its place, so that a good one which loses against a better one is
+ * not forgotten: what goes is the best of hundreds of keys and not of five. A policy's score says how good:
  * longest unused (LRU) or unchanged (LRM), latest used (MRU), least frequently used (LFU; of equals, longest
  * unused), next to die (TTL). Scores do not change while time passes, only when a key is used. A candidate is
  * kept by the hash of its name: when its turn comes it is looked up, and passed over if it was used
@@ -26,12 +26,13 @@
 #include "server/memory/budget/rules.h"
 #include "server/value/in_use.h"
 #include "server/value/type.h"
+#include <sys/param.h>
 
 #define SLICE_KEYS     1
 #define DRAWS_MAX      8  /* per sample, to find a key with a deadline among those without */
 #define BUCKETS_MAX    64 /* that the index of deadlines names, to find one in where few keys have one */
 #define CANDIDATES_MAX 32
-#define SAMPLE_GROUP   16
+#define SAMPLE_GROUP   32  /* keys that are fetched together */
 #define SAMPLES_MAX    64  /* the limit of Redis 8; Redis 7 accepts more, so the option does too */
 #define TRIES_MAX      8   /* rounds of drawing until one is as good as it looked */
 #define RECENT_VICTIMS 256 /* whose mean size is kept */
@@ -150,10 +151,11 @@ static struct entry *draw_among_blessed(struct keyspace *ks, struct database *db
     return NULL;
 }
 
+/* The entry may be locked. */
 static struct entry *draw(struct keyspace *ks, struct database *db, struct keytable **from) {
     struct entry *e = unlikely(is_hindered(ks, db)) ? draw_among_blessed(ks, db, from)
                                                     : draw_candidate(ks, *from = draw_table(ks, db));
-    return keyspace_slot_is_moving(ks, (size_t)(*from - db->tables)) ? NULL : unless_locked(db, e);
+    return keyspace_slot_is_moving(ks, (size_t)(*from - db->tables)) ? NULL : e;
 }
 
 /* Whether the policy finds keys in a database. */
@@ -241,30 +243,76 @@ static void remember(struct candidates *c, const struct candidate *new) {
     c->list[at] = *new;
 }
 
-/* Draws up to SAMPLE_GROUP keys of a database; the entries are on their way before the first is looked at. */
-static void sample_group(struct keyspace *ks, struct candidates *c, struct database *db, int count) {
-    struct entry *drawn[SAMPLE_GROUP];
-    struct keytable *from[SAMPLE_GROUP];
-    for (int i = 0; i < count; i++) {
-        drawn[i] = draw(ks, db, &from[i]);
-        if (drawn[i]) prefetch(drawn[i]);
+/* Keys of one database, whose entries are all on their way before the first is looked at. */
+struct sample {
+    int count;
+    struct drawn {
+        struct entry *entry;
+        uint32_t table;
+    } keys[SAMPLE_GROUP];
+};
+
+static void add_key(struct sample *s, struct entry *e, uint32_t table) {
+    if (e == NULL || s->count == SAMPLE_GROUP) return;
+    prefetch(e);
+    s->keys[s->count++] = (struct drawn){e, table};
+}
+
+static void add_item(void *sample, void *item) {
+    add_key(sample, item, 0);
+}
+
+/* Returns how many of the keys the policy may evict. */
+static int consider(struct keyspace *ks, struct candidates *c, struct database *db, const struct sample *s) {
+    int count = 0;
+    for (const struct drawn *key = s->keys; key < s->keys + s->count; key++) {
+        if (!is_candidate(ks, key->entry)) continue;
+        count++;
+        uint64_t score = score_of(ks, key->entry);
+        if (!wants(c, score) || !unless_locked(db, key->entry)) continue;
+        remember(c, &(struct candidate){score, hash_slice(&ks->secret, entry_key(key->entry)), db->index,
+                                        key->table});
     }
-    for (int i = 0; i < count; i++) {
-        if (drawn[i] == NULL) continue;
-        uint64_t score = score_of(ks, drawn[i]);
-        if (!wants(c, score)) continue;
-        remember(c, &(struct candidate){score, hash_slice(&ks->secret, entry_key(drawn[i])), db->index,
-                                        (uint32_t)(from[i] - db->tables)});
+    return count;
+}
+
+/* To draw one key fairly takes three to eleven buckets, each a cache miss. Taking all keys of a bucket is as
+ * fair, since the hash has put them together by chance. */
+static void sample_buckets(struct keyspace *ks, struct candidates *c, struct database *db, int wanted) {
+    const struct table *t = &db->tables->table;
+    while (wanted > 0) {
+        struct sample s;
+        s.count = 0;
+        while (s.count < MIN(wanted, BUCKET_SLOTS))
+            table_each_in_bucket(t, rng_below(&ks->rng, t->buckets.count), add_item, &s);
+        wanted -= consider(ks, c, db, &s);
     }
 }
 
+static void sample_keys(struct keyspace *ks, struct candidates *c, struct database *db, int wanted) {
+    for (; wanted > 0; wanted -= SAMPLE_GROUP) {
+        struct sample s;
+        s.count = 0;
+        for (int i = 0; i < MIN(wanted, SAMPLE_GROUP); i++) {
+            struct keytable *from;
+            struct entry *e = draw(ks, db, &from);
+            add_key(&s, e, (uint32_t)(from - db->tables));
+        }
+        consider(ks, c, db, &s);
+    }
+}
+
+/* Buckets serve where the average one has a candidate. With slots they would not be fair: the tables differ
+ * in their load, and a hash tag puts keys together that are used together. */
 static void sample(struct keyspace *ks, struct candidates *c) {
-    int samples = ks->conf.maxmemory_samples < SAMPLES_MAX ? ks->conf.maxmemory_samples : SAMPLES_MAX;
-    for (int d = 0; d < ks->conf.databases; d++) {
+    int wanted = MIN(ks->conf.maxmemory_samples, SAMPLES_MAX);
+    for (int d = 0; d < ks->databases_end; d++) {
         struct database *db = ks->databases[d];
         if (!has_candidates(ks, db)) continue;
-        for (int left = samples; left > 0; left -= SAMPLE_GROUP)
-            sample_group(ks, c, db, left < SAMPLE_GROUP ? left : SAMPLE_GROUP);
+        if (db->table_count == 1 && candidate_count(ks, db) >= db->tables->table.buckets.count)
+            sample_buckets(ks, c, db, wanted);
+        else
+            sample_keys(ks, c, db, wanted);
     }
 }
 
@@ -290,7 +338,7 @@ static bool choose_random(struct keyspace *ks, struct victim *victim) {
         struct database *db = ks->databases[d];
         if (!has_candidates(ks, db)) continue;
         struct keytable *from;
-        struct entry *e = draw(ks, db, &from);
+        struct entry *e = unless_locked(db, draw(ks, db, &from));
         if (e == NULL) continue;
         uint64_t count = database_count(db) - database_blessed(db);
         total += count;
