@@ -262,10 +262,13 @@ static void add_item(void *sample, void *item) {
     add_key(sample, item, 0);
 }
 
-/* Returns how many of the keys the policy may evict. */
+/* Returns how many of the keys the policy may evict. It begins anywhere, because the order decides among
+ * equal scores: a new key takes the first free place of its bucket, and would be the next to go. */
 static int consider(struct keyspace *ks, struct candidates *c, struct database *db, const struct sample *s) {
     int count = 0;
-    for (const struct drawn *key = s->keys; key < s->keys + s->count; key++) {
+    int first = s->count ? (int)rng_below(&ks->rng, (uint64_t)s->count) : 0;
+    for (int i = first; i < first + s->count; i++) {
+        const struct drawn *key = &s->keys[i < s->count ? i : i - s->count];
         if (!is_candidate(ks, key->entry)) continue;
         count++;
         uint64_t score = score_of(ks, key->entry);
