@@ -1,7 +1,7 @@
 # The image with all of Torc's programs. docs/operations/containers.md explains it.
 #
 #     docker build -t torc .                          never runs as root
-#     docker build -t torc:redis --target redis .     starts as Redis's official image does, and replaces it
+#     docker build -t torc:redis --target redis .     starts as Redis's and Valkey's official images do, and replaces them
 FROM debian:bookworm-slim AS build
 WORKDIR /src
 COPY . .
@@ -9,11 +9,13 @@ RUN apt-get update && apt-get install -y --no-install-recommends git make && mak
 
 FROM debian:bookworm-slim AS programs
 COPY --from=build /src/build/torc_*.deb /tmp/
-# The users have the ids that existing volumes have: redis that of Redis's image, and torc that of release 0.2.0.
+# The users have the ids that existing volumes have: redis and valkey that of their images, and torc that of release 0.2.0.
 # OpenShift runs an image with any user id and the group root, so that group may write /data.
 # The Helm chart's hooks use curl and jq. Debian's check tools would reject Torc's files.
 # sh is bash, because dash stays between tini and the server in `sh -c 'redis-server …'`, and keeps SIGTERM from it.
 RUN groupadd --gid 999 redis && useradd --uid 999 --gid redis --home-dir /data --shell /usr/sbin/nologin --system redis \
+    && groupadd --gid 999 --non-unique valkey \
+    && useradd --uid 999 --gid valkey --non-unique --home-dir /data --shell /usr/sbin/nologin --system valkey \
     && groupadd --gid 6379 torc && useradd --uid 6379 --gid torc --home-dir /data --shell /usr/sbin/nologin torc \
     && apt-get update && apt-get install -y --no-install-recommends /tmp/torc_*.deb curl jq redis-tools tini tzdata \
     && rm -rf /tmp/torc_*.deb /var/lib/apt/lists/* /usr/bin/redis-check-* \

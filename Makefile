@@ -518,12 +518,11 @@ clean: ## throw build/ away
 	@rm -rf build
 
 .PHONY: install
-install: ## install to PREFIX=/usr/local below DESTDIR (REDIS_NAMES=no omits Redis's names)
+install: ## install to PREFIX=/usr/local below DESTDIR (REDIS_NAMES=no omits Redis's and Valkey's names)
 	@$(SUBMAKE) -s -j$(CORES) BUILD=$(BUILD) programs
 	@$(PYTHON) packaging/install $(OUT) "$(PREFIX)" "$(DESTDIR)"
 ifneq ($(REDIS_NAMES),no)
-	@for name in redis-check-rdb redis-check-aof; do ln -sfn torc-check $(DESTDIR)$(PREFIX)/bin/$$name; done
-	@ln -sfn torc-sentinel $(DESTDIR)$(PREFIX)/bin/redis-sentinel
+	@packaging/link-names "$(DESTDIR)$(PREFIX)/bin"
 endif
 
 .PHONY: docs

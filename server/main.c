@@ -48,7 +48,7 @@ static bool asks_for_sentinel(int argc, char **argv, int at) {
  * and lies beside this one. Returns if none is asked for. */
 static void become_sentinel(int argc, char **argv) {
     const char *slash = strrchr(argv[0], '/'), *name = slash ? slash + 1 : argv[0];
-    bool wanted = strstr(name, "redis-sentinel") != NULL;
+    bool wanted = strstr(name, "redis-sentinel") != NULL || strstr(name, "valkey-sentinel") != NULL;
     char path[4096];
     int count = 1;
     char **words = mem_alloc(((size_t)argc + 1) * sizeof(*words));

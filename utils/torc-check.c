@@ -13,6 +13,7 @@
 #include "common/base/terminal.h"
 #include "common/base/version.h"
 #include "common/io/io_file.h"
+#include "common/service/alias.h"
 #include "server/coordination/migration/move_log_file.h"
 #include "server/exec/replay_error.h"
 #include "server/persist/aof/aof_files.h"
@@ -494,8 +495,8 @@ static bool is_any(const char *word, const char *a, const char *b) {
 /* What we are called decides, then what the file is called, whatever damage made of its first bytes; then
  * those. */
 static bool is_snapshot(const char *program, const char *path) {
-    if (ends_in(program, "redis-check-rdb")) return true;
-    if (ends_in(program, "redis-check-aof")) return false;
+    if (ends_in(program, "-check-rdb")) return true;
+    if (ends_in(program, "-check-aof")) return false;
     return ends_in(path, ".rdb") || (!ends_in(path, ".aof") && check_rdb_is_one(path));
 }
 
@@ -512,6 +513,7 @@ int main(int argc, char **argv) {
         return 0;
     }
     if (argc == 2 && is_any(argv[1], "-v", "--version")) {
+        if (alias_print_version(argv[0])) return 0;
         printf("Torc check v=%s redis=%s sha=%s:%d\n", TORC_VERSION, REDIS_VERSION, version_commit(),
                version_is_dirty());
         return 0;

@@ -9,6 +9,8 @@
 #define TORC_VERSION "0.6.0"
 /* The highest Redis whose commands Torc has: client libraries turn features on by it. */
 #define REDIS_VERSION "8.10.0"
+/* The highest Valkey whose commands and types Torc has. */
+#define VALKEY_VERSION "9.2.0"
 
 /* The first eight digits of the commit that was built; zeros if that is not known. */
 const char *version_commit(void);

@@ -4,6 +4,7 @@
 #include "common/base/version.h"
 #include "common/conf/conf_posix.h"
 #include "common/io/io_stream.h"
+#include "common/service/alias.h"
 #include "common/service/supervisor.h"
 #include <errno.h>
 #include <signal.h>
@@ -22,13 +23,15 @@ static bool only_argument_is(int argc, char **argv, const char *one, const char 
 }
 
 bool process_answers_flags(int argc, char **argv, const char *kind, const char *usage) {
-    if (only_argument_is(argc, argv, "-v", "--version"))
+    if (only_argument_is(argc, argv, "-v", "--version")) {
+        if (alias_print_version(argv[0])) return true;
         printf("Torc %s v=%s redis=%s sha=%s:%d malloc=%s bits=%zu\n", kind, TORC_VERSION, REDIS_VERSION,
                version_commit(), version_is_dirty(), mem_allocator_name(), sizeof(void *) * 8);
-    else if (only_argument_is(argc, argv, "-h", "--help"))
+    } else if (only_argument_is(argc, argv, "-h", "--help")) {
         fputs(usage, stdout);
-    else
+    } else {
         return false;
+    }
     return true;
 }
 

@@ -13,6 +13,7 @@
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/base/version.h"
 #include "common/commands/feature_level.h"
 #include "common/metrics/info_text.h"
 #include <stdio.h>
@@ -23,7 +24,6 @@
 #define ACK_INTERVAL_US 100000
 #define LINE_MAX_LEN    256
 #define RESUME_US       5000000
-#define VALKEY_VERSION  "9.2.0" /* Valkey sends path hashes only to replicas of this version */
 
 static struct ctl *ctl_of(const struct sync_link *l) {
     return l->shards->ctl;
@@ -91,7 +91,8 @@ static bool shake_hands(struct sync_link *l) {
     if (!ctl_link_reach(link, address_of(l), CTL_GIVE_UP_MS) ||
         !ctl_is_ok(link, ctl_command(link, "REPLCONF", "capa", "eof", "capa", "psync2", "capa", level, NULL)))
         return false;
-    /* Torc would answer that version with Valkey's format, which lacks some state of streams. */
+    /* Torc would answer that version with Valkey's format, which lacks some state of streams. Valkey
+     * sends path hashes only to replicas of that version. */
     bool is_torc = info_text_has(buf_slice(&l->shard->info), "torc_version");
     return (is_torc ? ctl_command(link, "REPLCONF", "tool", "1", NULL) != NULL
                     : ctl_command(link, "REPLCONF", "version", VALKEY_VERSION, NULL) &&

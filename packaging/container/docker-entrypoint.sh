@@ -1,5 +1,6 @@
 #!/bin/bash
-# The image's entry point. It takes the same commands and variables as that of Redis's official image (docs/operations/containers.md).
+# The image's entry point. It takes the same commands and variables as those of Redis's and Valkey's official images
+# (docs/operations/containers.md).
 set -eu
 
 # can_use ACCESS PATH: whether the server's user has the access "r" or "rw".
@@ -46,7 +47,7 @@ try_options() { "${switch_user[@]}" "$@" true 2>/dev/null && switch_user+=("$@")
 
 [[ $# -gt 0 && $1 != -* && $1 != *.conf ]] || set -- redis-server "$@"
 
-if [[ $EUID = 6379 && ${1##*/} = redis-* && ! -w . ]]; then
+if [[ $EUID = 6379 && ${1##*/} =~ ^(redis|valkey)- && ! -w . ]]; then
     echo "The user torc cannot write $PWD. In place of Redis's image, use the one from 'docker build --target redis'." >&2
 fi
 
@@ -57,10 +58,16 @@ if [ "$(stat --format %U .)" = torc ]; then
     [[ $* != redis-server || ! -d appendonlydir ]] || set -- torc-server --appendonly yes
 fi
 
+# Valkey's image takes more options from this variable, and a password may be among them.
+if [[ ${1##*/} =~ ^(redis|valkey|torc)-(server|sentinel)$ ]]; then
+    read -r -d '' -a extra_flags <<<"${VALKEY_EXTRA_FLAGS:-}" || true
+    set -- "$@" "${extra_flags[@]}"
+fi
+
 # Servers do not run as root, unless that is asked for, or the container lacks the capabilities to change its user.
 switch_user=() config=${2:-}
 if [[ $EUID = 0 && -z ${SKIP_DROP_PRIVS:-} ]] &&
-    [[ ${1##*/} =~ ^(redis|torc)-(server|sentinel|proxy)$ || ${1##*/} = torc-ctl && " $* " = *" up "* ]]; then
+    [[ ${1##*/} =~ ^(redis|valkey|torc)-(server|sentinel|proxy)$ || ${1##*/} = torc-ctl && " $* " = *" up "* ]]; then
     switch_user=(setpriv --no-new-privs)
     if try_options --reuid "$user" --regid "$user" --clear-groups; then
         # With SYS_RESOURCE, a server can raise its limit of open files.

@@ -1,8 +1,9 @@
-# How ten public projects use Redis's official image, re-created with variables filled in. Thanks to their authors.
+# How ten public projects use Redis's or Valkey's official image, re-created with variables filled in. Thanks to their authors.
 #
 # source   the GitHub repository, the file and the commit that was read
 # service  its settings that reach the process
-# volume   how /data arrives: "named" (Redis's image wrote it), "bind" (a folder that the engine created for root), or absent
+# files    the text of each file that is mounted
+# volume   how /data arrives: "named" (the other image wrote it), "bind" (a folder that the engine created for root), or absent
 # expect   options that must be in force
 mastodon:
   source: mastodon/mastodon docker-compose.yml 004f3aa2
@@ -51,3 +52,32 @@ posthog:
 outline:
   source: outline/outline docker-compose.yml d621ac40
   service: {user: "redis:redis"}
+
+# Three of them have since moved to Valkey's image. tests/package/test_dist.py also starts these in the built image.
+sentry-valkey:
+  source: getsentry/self-hosted docker-compose.yml 89a143f8
+  service:
+    command: [valkey-server, /usr/local/etc/redis/redis.conf]
+    healthcheck: {test: valkey-cli ping | grep PONG}
+    ulimits: {nofile: 10032}
+  files: {/usr/local/etc/redis/redis.conf: "maxmemory 0\nmaxmemory-policy volatile-lru\n"}
+  volume: named
+  expect: {maxclients: "10000", maxmemory-policy: volatile-lru}
+searxng-valkey:
+  source: searxng/searxng container/docker-compose.yml 3881c708
+  service: {command: valkey-server --save 30 1 --loglevel warning}
+  volume: named
+  expect: {save: 30 1, loglevel: warning}
+netbox-valkey:
+  source: netbox-community/netbox-docker docker-compose.yml 27bf52cf
+  service: &netbox
+    command: [sh, -c, valkey-server --appendonly yes --requirepass $REDIS_PASSWORD]
+    environment: {REDIS_PASSWORD: secret}
+    healthcheck: {test: '[ $(valkey-cli --pass "${REDIS_PASSWORD}" ping) = ''PONG'' ]'}
+  volume: named
+  expect: {appendonly: "yes", requirepass: secret}
+netbox-cache-valkey:
+  source: netbox-community/netbox-docker docker-compose.yml 27bf52cf
+  service: {<<: *netbox, command: [sh, -c, valkey-server --requirepass $REDIS_PASSWORD]}
+  volume: named
+  expect: {requirepass: secret}

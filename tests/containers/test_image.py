@@ -1,16 +1,14 @@
-"""The image in place of Redis's official one, and of release 0.2.0's. lib/containers.py says what stands in for an engine."""
+"""The image in place of Redis's, Valkey's and release 0.2.0's. lib/containers.py says what stands in for an engine."""
 import os
+import re
 import resource
 import socket
 
 import pytest
-import yaml
 
-from lib import ROOT, wait_until
-from lib.containers import USERS, Service, built_image, released_image
+from lib import wait_until
+from lib.containers import PUBLIC, USERS, Service, built_image, mounted_files, released_image
 from lib.network import run
-
-PUBLIC = yaml.safe_load((ROOT / "tests/containers/services.yaml").read_text())
 
 
 @pytest.fixture(name="service")
@@ -42,20 +40,21 @@ def users_of(container):
 
 
 @pytest.mark.parametrize("name", PUBLIC)
-def test_public_service_runs_unchanged(sandbox, service, redis_server, name):
+def test_public_service_runs_unchanged(sandbox, service, redis_server, valkey, name):
     """It is healthy, has its options and its old data, and keeps new data when it is stopped and started."""
     settings, volume, expected = PUBLIC[name]["service"], PUBLIC[name].get("volume"), PUBLIC[name].get("expect", {})
-    container = service(expected.get("requirepass"), **settings)
+    container = service(expected.get("requirepass"), mounted_files(sandbox, name), **settings)
     if volume:
         options = ["--appendonly", "yes"] if "appendonly" in expected else []
-        fill_volume(sandbox, container, redis_server, USERS["redis" if volume == "named" else "root"], *options)
+        former = valkey.server if name.endswith("-valkey") else redis_server
+        fill_volume(sandbox, container, former, USERS["redis" if volume == "named" else "root"], *options)
     files = resource.getrlimit(resource.RLIMIT_NOFILE)
     if "ulimits" in settings:
         files = (settings["ulimits"]["nofile"],) * 2
     client = container.up(preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, files)).client(decode_responses=True)
     assert {option: client.config_get(option)[option] for option in expected} == expected
     assert client.get("old") == ("value" if volume else None)
-    assert users_of(container) == {USERS["root" if name == "chatwoot" else "redis"]}  # Redis's image leaves a shell to root too
+    assert users_of(container) == {USERS["root" if "-c" in settings.get("command", []) else "redis"]}  # their images leave a shell to root too
 
     client.set("new", "value")
     assert container.stop() == 0
@@ -88,13 +87,33 @@ def test_first_process_collects_orphans_and_shows_no_password(service, settings)
     assert container.stop() == 0
 
 
-@pytest.mark.parametrize("command", ["redis-sentinel sentinel.conf", "redis-server sentinel.conf --sentinel"])
+@pytest.mark.parametrize("command", ["redis-sentinel sentinel.conf", "redis-server sentinel.conf --sentinel", "valkey-sentinel sentinel.conf"])
 def test_sentinel_starts(service, command):
     container = service(command=command)
     container.port = 26379
     (container.folder / "sentinel.conf").write_text("sentinel monitor shop 127.0.0.1 6379 2\n")
     assert container.up().info("server")["redis_mode"] == "sentinel"
     assert users_of(container) == {USERS["redis"]}
+
+
+def test_user_variables_and_urls_of_valkeys_image(service):
+    environment = {"VALKEY_EXTRA_FLAGS": "--requirepass secret\n--maxmemory 100mb", "VALKEYCLI_AUTH": "secret"}
+    container = service("secret", user="valkey", environment=environment).up()
+    assert container.execute(*"valkey-cli -u valkey://127.0.0.1:6379 CONFIG GET maxmemory".split()).stdout == "maxmemory\n104857600\n"
+    assert "NOAUTH" in container.execute("redis-cli", "PING").stdout
+
+
+def test_each_name_prints_its_own_version_line(service):
+    container = service().up()
+    for product, version in ("redis", container.info("server")["redis_version"]), ("valkey", "9.2.0"):
+        for job in ("server", "sentinel", "check-aof", "check-rdb"):
+            title = f"{product}-{job}" if "check" in job else product.title() + " server"
+            assert re.fullmatch(rf"{title} v={version} sha=\w{{8}}:[01] malloc=\S+ bits=64 build=torc-\S+\n",
+                                container.execute(f"{product}-{job}", "--version").stdout)
+        for job in ("cli", "benchmark"):
+            assert re.match(rf"{product}-{job} \d+\.\d+\.\d+", container.execute(f"{product}-{job}", "--version").stdout)
+    for job in ("server", "sentinel", "proxy", "check"):
+        assert container.execute("torc-" + job, "--version").stdout.startswith(f"Torc {job} v=")
 
 
 def test_check_tools_understand_torcs_files(service):
@@ -105,7 +124,7 @@ def test_check_tools_understand_torcs_files(service):
     wait_until(lambda: not container.info("persistence")["aof_rewrite_in_progress"], "the rewrite has ended")
     run("chmod", "-R", "a+rX", container.folder)
     container.user = "torc"
-    for command in ("redis-check-rdb dump.rdb", "redis-check-aof appendonlydir/appendonly.aof.manifest"):
+    for command in ("redis-check-rdb dump.rdb", "redis-check-aof appendonlydir/appendonly.aof.manifest", "valkey-check-rdb dump.rdb"):
         done = container.execute(*command.split())
         assert done.returncode == 0, done.stdout
 

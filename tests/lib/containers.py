@@ -14,6 +14,7 @@ import signal
 import subprocess
 
 import pytest
+import yaml
 
 from .debian_tree import image_instructions
 from .network import run
@@ -26,6 +27,7 @@ IMAGE = dict(image_instructions("programs"))
 USERS = {"root": 0, **{name: int(uid) for uid, name in re.findall(r"useradd --uid (\d+) --gid (\w+)", IMAGE["RUN"])}}
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 DEFAULT_CAPABILITIES = ("CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "NET_BIND_SERVICE", "SETGID", "SETPCAP", "SETUID")
+PUBLIC = yaml.safe_load((ROOT / "tests/containers/services.yaml").read_text())
 
 Image = collections.namedtuple("Image", "programs user entrypoint command volume_owner")
 
@@ -39,6 +41,15 @@ def built_image(sandbox, target=None):
 def released_image(programs):
     """That of release 0.2.0."""
     return Image(programs, "6379:6379", [], ["torc-server", "--appendonly", "yes"], 6379)
+
+
+def mounted_files(sandbox, name):
+    """Writes the files of a service of PUBLIC. Returns the source for each target."""
+    mounts = {}
+    for target, text in PUBLIC[name].get("files", {}).items():
+        mounts[target] = sandbox.folder / sandbox.unique_name("mounted")
+        mounts[target].write_text(text)
+    return mounts
 
 
 def run_block(block, run_command):
@@ -103,7 +114,7 @@ class Container(Node):
         # The outer namespace ends everything when unshare is killed, whichever user the container has changed to.
         words = [*self.machine.prefix(), "unshare", "--pid", "--mount-proc", "--kill-child", "bwrap", "--unshare-pid", "--as-pid-1",
                  "--ro-bind", "/usr", "/usr", "--proc", "/proc", "--dev", "/dev", "--perms", "1777", "--dir", "/tmp",
-                 "--ro-bind", self.image.programs, "/usr/local/sbin",
+                 "--tmpfs", "/usr/local", "--ro-bind", self.image.programs, "/usr/local/sbin",
                  "--ro-bind", ROOT / IMAGE["COPY"].split()[0], IMAGE["COPY"].split()[1],
                  "--ro-bind", "/usr/bin/bash", os.path.realpath("/bin/sh"), "--chdir", IMAGE["WORKDIR"], "--clearenv"]
         for name in ("bin", "sbin", "lib", "lib64"):

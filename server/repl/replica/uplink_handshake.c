@@ -6,16 +6,13 @@
  * A managed replica accepts the reply to PSYNC only from the primary of its own epoch (uplink_is_agreed). */
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/base/version.h"
 #include "common/failover/stream_epoch.h"
 #include "common/net/resp_client.h"
 #include "server/persist/files/aof_format.h"
 #include "server/repl/replica/uplink_int.h"
 #include <stdio.h>
 #include <string.h>
-
-/* Valkey sends only the types that the announced version has. It compresses the stream, or puts commands into
- * the snapshot, only for the capabilities lz4, zstd and inband-repl, which are not announced. */
-#define VALKEY_VERSION "9.2.0"
 
 #define ASK_RELAY_AGAIN_US 5000
 
@@ -106,6 +103,8 @@ void uplink_send_handshake(struct connection *c) {
         uplink_queue_command(c, 3, "REPLCONF", "capa", "catch-up");
         expect_reply(c, STEP_CAPA_CATCH_UP);
     }
+    /* Valkey sends only the types that the announced version has. It compresses the stream, or puts commands
+     * into the snapshot, only for the capabilities lz4, zstd and inband-repl, which are not announced. */
     uplink_queue_command(c, 3, "REPLCONF", "version", VALKEY_VERSION);
     expect_reply(c, STEP_VERSION);
     u->sent_member_id = repl_is_managed(u->parts.membership);
