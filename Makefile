@@ -2,12 +2,12 @@
 #
 # Sources are found, not listed: every .c below common/ and server/ goes into one library each, programs are linked from
 # these. Objects are kept by build type under build/<type>/, generated sources under build/<type>/gen/.
-# BUILD=release (default) | quick (for a first `make run` or `make docs`) | debug | asan | ubsan | cov | fuzz | arm64 (as debug, by a cross compiler)
+# BUILD=release (default) | quick (for a first `make run`, `make cluster` or `make docs`) | debug | asan | ubsan | cov | fuzz | arm64 (as debug, by a cross compiler)
 
 ifeq ($(filter grouped-target,$(.FEATURES)),)
 $(error Torc needs GNU make 4.3 or later)
 endif
-ifeq ($(patsubst docs,run,$(MAKECMDGOALS))$(wildcard build/release/torc-server),run)
+ifeq ($(patsubst cluster,run,$(patsubst docs,run,$(MAKECMDGOALS)))$(wildcard build/release/torc-server),run)
 BUILD ?= quick
 endif
 BUILD ?= $(if $(filter lint lint-added,$(MAKECMDGOALS)),debug,release)
@@ -284,9 +284,10 @@ $(OUT)/torc-check: $(call obj,utils/torc-check.c utils/check_backup.c utils/chec
 $(OUT)/torc-ctl: $(call obj,ctl/main.c $(CTL_SRC)) $(SENTINEL_LIB) $(SERVER_LIB) $(COMMON_LIB)
 	$(call link,-lyaml)
 
-# build/torc-server is the release build, whatever else was built.
+# build/torc-server is the release build, whatever else was built. Until there is one, `make cluster` links torc-ctl to its own.
+.PHONY: $(addprefix build/,$(PROGRAMS))
 $(addprefix build/,$(PROGRAMS)): build/%: build/release/%
-	@ln -sfn release/$* $@ && touch -h $@
+	@ln -sfn release/$* $@
 
 # A program of tests/bench is one .c and, where it has them, the files of the folder of its name.
 .SECONDEXPANSION:
@@ -382,8 +383,13 @@ endif
 .PHONY: cluster
 cluster: ## start or resize one (SHARDS=3 REPLICAS=1 PORT=6379); make cluster-down ends it
 	@deps/install build cluster
-	@$(MAKE) --no-print-directory -s -j$(CORES) BUILD=release programs
+	@$(MAKE) --no-print-directory -s -j$(CORES) BUILD=$(BUILD) programs
+	@test -e build/torc-ctl || ln -sfn $(BUILD)/torc-ctl build/torc-ctl
 	@utils/cluster up
+ifeq ($(BUILD),quick)
+	@echo "This is the quick build, which is not optimised. Before you measure Torc or rely on it, run 'make'," \
+		"'make cluster-down' and 'make cluster'." >&2
+endif
 
 .PHONY: cluster-down
 cluster-down:
