@@ -61,18 +61,24 @@ endif
 # clear them with `rep stos`, which is slow to start.
 TUNING_X86 := -mmemset-strategy=vector_loop:256:noalign,libcall:-1:noalign
 TUNING := $(if $(findstring clang,$(CC)),,-fno-tree-slp-vectorize $(if $(filter x86_64%,$(TARGET)),$(TUNING_X86)))
-CFLAGS_release := -O3 -flto=auto -fno-plt $(TUNING)
-LDFLAGS_release := -O3 -flto=auto $(TUNING) -rdynamic
-# The release build spends its time on the path of a request. Folders beside that path get -O2, and those that only
-# configure or report get -O1 without link-time optimisation.
-WARM := common/failover common/health common/moves common/record common/sites \
-	server/coordination/fresh server/coordination/guard server/coordination/migration server/observe server/persist server/coordination/transaction ctl sentinel utils
-COLD := common/backup common/conf common/connection common/http common/service common/shared common/view \
-	server/acl/commands server/observe/debug server/observe/info server/coordination/shared
-ifeq ($(BUILD),release)
-$(foreach path,$(WARM),$(OUT)/obj/$(path)%o): CFLAGS_release := $(CFLAGS_release) -O2
-$(foreach path,$(COLD),$(OUT)/obj/$(path)%o): CFLAGS_release := -O1 -fno-plt
-endif
+# The release build spends its time on the path of a request, which is hot. Folders beside that path are warm, and those that
+# only configure, supervise or report are cold. Without -fPIE, gcc 12 takes a partial link for a shared library, and inlines less.
+LEVEL := hot
+CFLAGS_hot := -O3 -flto=auto $(TUNING)
+CFLAGS_warm := -O2 -flto=auto $(TUNING)
+CFLAGS_cold := -O1
+CFLAGS_release = $(CFLAGS_$(LEVEL)) -fPIE -fno-plt -pipe
+LDFLAGS_release := $(CFLAGS_hot) -rdynamic
+WARM := common/acl common/moves common/search common/timeseries ctl/transfer utils \
+	$(addprefix proxy/,clients/blocking clients/tracking commands/local commands/search commands/snapshot regional topology users) \
+	$(addprefix server/,cluster keyspace/background keyspace/disk observe persist repl script search) \
+	$(addprefix server/coordination/,fresh guard migration settlement transaction transfer) \
+	$(addprefix server/types/,array bloom cms cuckoo json pathhash stream suggestions tdigest timeseries topk vectorset)
+COLD := ctl sentinel proxy/commands/stats \
+	$(addprefix common/,backup conf connection failover health http record service shared sites view) \
+	$(addprefix server/,acl/commands coordination/shared observe/debug observe/info)
+$(foreach path,$(WARM),$(OUT)/obj/$(path)%o): LEVEL := warm
+$(foreach path,$(COLD),$(OUT)/obj/$(path)%o): LEVEL := cold
 # The release build's behaviour, in the shortest time to compile: not even always_inline functions are inlined.
 CFLAGS_quick := -Og -fno-inline -Dalways_inline=unused -g0 -w -pipe
 LDFLAGS_quick := -rdynamic
@@ -208,11 +214,13 @@ $(OUT)/obj/%.o: %.c $(FLAGS_FILE) | $(GENERATED) $(LIBS_FILE)
 	@echo "  CC    $<"
 	@$(COMPILE) -c $< -o $@
 
-# Most of what the compiler reads is the same few headers, so the quick build compiles them once.
-ifeq ($(BUILD),quick)
-$(call obj,$(SERVER_SRC)): $(OUT)/obj/usual.h.gch
-$(call obj,$(SERVER_SRC)): private CFLAGS_ALL += -include $(OUT)/obj/usual.h
-$(OUT)/obj/usual.h.gch: $(FLAGS_FILE) | $(GENERATED)
+# Most of what the compiler reads is the same few headers, so the builds that users wait for compile them once for each level.
+ifneq ($(filter quick release,$(BUILD)),)
+USUAL_HEADERS := $(patsubst %,$(OUT)/obj/usual-%.h.gch,hot warm cold)
+$(call obj,$(SERVER_SRC)): $(USUAL_HEADERS)
+$(call obj,$(SERVER_SRC)): private CFLAGS_ALL += -include $(OUT)/obj/usual-$(LEVEL).h
+$(USUAL_HEADERS): LEVEL = $*
+$(USUAL_HEADERS): $(OUT)/obj/usual-%.h.gch: $(FLAGS_FILE) | $(GENERATED)
 	@mkdir -p $(@D)
 	@printf '#include "%s.h"\n' math stdio stdlib common/base/hash common/kernels/match > $(@:.gch=)
 	@$(COMPILE) $(@:.gch=) -o $@
@@ -262,9 +270,21 @@ endef
 
 $(COMMON_LIB): $(call obj,$(COMMON_SRC)) $(GENERATED_OBJ) $(LLHTTP_OBJ)
 	$(archive)
-$(OUT)/libtorc-server.a: $(call obj,$(SERVER_SRC))
-	$(archive)
-$(OUT)/libtorc-proxy.a: $(call obj,$(PROXY_SRC))
+ifeq ($(BUILD),release)
+# Link-time optimisation is most of the build. A partial link does it once for a library, and not again for each of its programs.
+$(OUT)/obj/server.o: $(call obj,$(SERVER_SRC)) $(COMMON_LIB)
+$(OUT)/obj/proxy.o: $(call obj,$(PROXY_SRC)) $(COMMON_LIB)
+$(OUT)/obj/server.o $(OUT)/obj/proxy.o:
+	@echo "  LINK  $@"
+	@$(CC) $(CFLAGS_release) $(CFLAGS) -r -flinker-output=nolto-rel -o $@.part $^
+	@objcopy --localize-hidden $@.part
+	@mv -f $@.part $@
+$(SERVER_LIB) $(PROXY_LIB): $(OUT)/libtorc-%.a: $(OUT)/obj/%.o
+else
+$(SERVER_LIB): $(call obj,$(SERVER_SRC))
+$(PROXY_LIB): $(call obj,$(PROXY_SRC))
+endif
+$(SERVER_LIB) $(PROXY_LIB):
 	$(archive)
 $(OUT)/libtorc-sentinel.a: $(call obj,$(SENTINEL_SRC))
 	$(archive)

@@ -407,7 +407,7 @@ static int run(struct apply *a) {
                     differs ? "Done. The deployment matches the file." : "The deployment matches the file.");
 }
 
-int apply_run(struct ctl *c, const struct apply_options *options) {
+int apply_file(struct ctl *c, const struct apply_options *options) {
     struct apply a;
     int code = apply_open(&a, c, options) ? run(&a) : 1;
     if (code && c->error[0]) ctl_fail("apply", c->error);

@@ -5,7 +5,7 @@
 #include "ctl/apply/plan.h"
 
 /* Applies c->deployment, and returns the exit code. */
-int apply_run(struct ctl *c, const struct apply_options *options);
+int apply_file(struct ctl *c, const struct apply_options *options);
 
 /* Only compares: fills the steps, obstacles and notices of `a`. Returns false after ctl_error. Call
  * apply_close either way. */

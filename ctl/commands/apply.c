@@ -23,7 +23,7 @@ int ctl_apply(struct ctl *c, int count, char **words) {
                                          {"--force", .flag = &o.force},
                                          {"--no-local", .flag = &o.no_local},
                                          {0}};
-    return ctl_take_options(options, &count, words) && count == 0 ? apply_run(c, &o) : CTL_USAGE;
+    return ctl_take_options(options, &count, words) && count == 0 ? apply_file(c, &o) : CTL_USAGE;
 }
 
 int ctl_describe(struct ctl *c, int count, char **words) {

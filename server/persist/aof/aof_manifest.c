@@ -5,7 +5,7 @@
 #include "common/base/num.h"
 #include "common/conf/conf_words.h"
 
-#define LINE_MAX 1024
+#define LINE_BYTES 1024
 #define SEQ_MAX  (INT64_MAX / 2) /* nobody gets there by counting */
 
 static void file_free(struct aof_file *f) {
@@ -90,7 +90,7 @@ static const char *take_words(struct aof_manifest *m, const struct conf_line *wo
 }
 
 static const char *take_line(struct aof_manifest *m, struct slice line) {
-    if (line.len >= LINE_MAX) return "The AOF manifest file contains too long line";
+    if (line.len >= LINE_BYTES) return "The AOF manifest file contains too long line";
     if (line.len && line.ptr[0] == '#') return NULL;
     struct conf_line words;
     if (!conf_line_split(line, &words)) return INVALID;
@@ -113,7 +113,7 @@ bool aof_manifest_parse(struct aof_manifest *m, struct slice text, struct aof_ma
         err->line++;
         err->reason = take_line(m, line);
         if (err->reason) {
-            buf_append(&err->text, line.ptr, line.len < LINE_MAX ? line.len : LINE_MAX);
+            buf_append(&err->text, line.ptr, line.len < LINE_BYTES ? line.len : LINE_BYTES);
             return false;
         }
         at = stop ? stop + 1 : end;
