@@ -438,8 +438,8 @@ test-full: ## all the other tests: release build, sanitizers, more seeds, hours 
 	@$(if $(REFERENCE_CC),WERROR=yes) utils/test-all --full $(STEPS)
 
 .PHONY: test-package
-test-package: ## the Debian package and the container files, in a fresh Debian tree; needs root
-	@deps/install build test released package test-package
+test-package: ## the Debian package, the images and all else of make dist; needs root
+	@deps/install build test released package dist test-package
 	@$(SUBMAKE) -s -j$(CORES) BUILD=release programs
 	@utils/build-released --second
 	@pytest-3 tests/package $(ARGS)
@@ -560,7 +560,17 @@ docs: ## build the manual as a website: build/docs/index.html
 .PHONY: deb
 deb: ## build the Debian package: build/torc_<version>_<architecture>.deb
 	@deps/install build docs package
+ifeq ($(REUSE),yes)
+	@$(SUBMAKE) -s -j$(CORES) BUILD=release programs
+endif
 	@TORC_COMMIT=$(TORC_COMMIT) packaging/make-deb
+
+.PHONY: dist
+dist: ## build what a release publishes into build/dist: package, archive, images, checksums; needs root
+	@test "$$(id -u)" = 0 || { echo "make dist needs root, for debootstrap and buildah." >&2; exit 1; }
+	@deps/install dist
+	@$(SUBMAKE) deb
+	@TORC_COMMIT=$(TORC_COMMIT) packaging/make-dist
 
 list_targets = awk -F ':.*\#\# ' '/^[a-z-]+:.*\#\# / { printf "make %-$(1)s  %s\n", $$1, $$2 }'
 

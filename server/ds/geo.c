@@ -134,7 +134,8 @@ static struct geo_point centroid_of(const struct geo_point *vertices, size_t cou
         y += cos(lat) * sin(lon);
         z += sin(lat);
     }
-    return (struct geo_point){atan2(y, x) / RADIANS, atan2(z, hypot(x, y)) / RADIANS};
+    /* hypotf64 is hypot, under a name that does not tie the program to glibc 2.35. */
+    return (struct geo_point){atan2(y, x) / RADIANS, atan2(z, hypotf64(x, y)) / RADIANS};
 }
 
 struct geo_shape geo_polygon(const struct geo_point *vertices, size_t count) {

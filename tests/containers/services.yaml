@@ -53,7 +53,7 @@ outline:
   source: outline/outline docker-compose.yml d621ac40
   service: {user: "redis:redis"}
 
-# Three of them have since moved to Valkey's image. tests/package/test_built_images.py also starts these in the built image.
+# Three of them have since moved to Valkey's image. tests/package/test_dist.py also starts these in the built image.
 sentry-valkey:
   source: getsentry/self-hosted docker-compose.yml 89a143f8
   service:

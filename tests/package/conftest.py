@@ -1,6 +1,7 @@
 """The tools, the fresh tree and the package, which are made once for all tests here."""
 import os
 import pathlib
+import platform
 import shutil
 import tempfile
 
@@ -12,18 +13,31 @@ from lib.debian_tree import Tree, dockerfile_stages, output
 TOOLS = ["docker-compose=5.5.1", "etcd=3.4.16", "kubernetes-server=1.34", "kubernetes-helm=4.2.0"]
 
 
-@pytest.fixture(name="tools", scope="session")
-def tools_fixture():
-    """A folder of programs from conda-forge."""
-    prefix = ROOT / "build/container-tools"
+def conda_prefix(name, packages):
+    """A folder in build with those packages of conda-forge."""
+    prefix = ROOT / "build" / name
     if not (prefix / "complete").exists():
         if not shutil.which("micromamba"):
-            pytest.skip("it needs micromamba, to install " + ", ".join(TOOLS))
+            pytest.skip("it needs micromamba, to install " + ", ".join(packages))
         shutil.rmtree(prefix, ignore_errors=True)
         output("micromamba", "create", "--yes", "--quiet", "--root-prefix", ROOT / "build/peers/cache", "--prefix", prefix,
-               "--override-channels", "--channel", "conda-forge", *TOOLS)
+               "--override-channels", "--channel", "conda-forge", *packages)
         (prefix / "complete").touch()
-    return prefix / "bin"
+    return prefix
+
+
+@pytest.fixture(name="tools", scope="session")
+def tools_fixture():
+    """A folder of programs."""
+    return conda_prefix("container-tools", TOOLS) / "bin"
+
+
+@pytest.fixture(name="old_glibc", scope="session")
+def old_glibc_fixture():
+    """The folder of the oldest supported C library."""
+    if platform.machine() != "x86_64":
+        pytest.skip("it needs x86-64")
+    return conda_prefix("old-glibc", ["sysroot_linux-64=2.34", "libgcc"]) / "x86_64-conda-linux-gnu/sysroot/lib64"
 
 
 @pytest.fixture(name="folder", scope="session")

@@ -1,5 +1,5 @@
 """The Dockerfile and the Compose files, as far as they can be checked without a container engine. tests/containers runs the entry
-point and the Compose files' services, and test_built_images.py the images."""
+point and the Compose files' services, and test_dist.py the built images."""
 import json
 import os
 import shutil

@@ -32,7 +32,7 @@ static struct search_point middle_of(struct search_point west, struct search_poi
     double span = (east.x - west.x) * RADIANS, radius = cos(east.y * RADIANS);
     double x = cos(west.y * RADIANS) + radius * cos(span), y = radius * sin(span);
     double z = sin(west.y * RADIANS) + sin(east.y * RADIANS);
-    return (struct search_point){west.x + snap(atan2(y, x) / RADIANS), atan2(z, hypot(x, y)) / RADIANS};
+    return (struct search_point){west.x + snap(atan2(y, x) / RADIANS), atan2(z, hypotf64(x, y)) / RADIANS};
 }
 
 /* Appends the points between the ends. An arc across the equator bends both ways, so its middle says nothing;
@@ -40,7 +40,7 @@ static struct search_point middle_of(struct search_point west, struct search_poi
 static void put_arc(struct buf *out, struct search_point a, struct search_point b, double tolerance,
                     int halvings) {
     double span = fabs(b.x - a.x), highest = fmax(fabs(a.y), fabs(b.y)), lowest = fmin(fabs(a.y), fabs(b.y));
-    double length = hypot(span * cos(lowest * RADIANS), b.y - a.y);
+    double length = hypotf64(span * cos(lowest * RADIANS), b.y - a.y);
     if (halvings == 0) tolerance = fmax(length * TOLERANCE, 1024 / GRID);
     double deviation = length * tan(span * RADIANS / 2) * sin(highest * RADIANS) / 2;
     if (deviation <= tolerance || halvings == HALVINGS_MAX || out->len > SEARCH_SHAPE_POINTS_MAX * sizeof(a))

@@ -1,8 +1,9 @@
-"""The images that packaging/make-image builds, started in further build steps. TORC_IMAGES names a folder that it has filled before."""
+"""Each file of `make dist` does its job outside the checkout. TORC_DIST names a folder that it has made before."""
 import json
 import os
 import pathlib
 import shlex
+import shutil
 
 import pytest
 
@@ -31,19 +32,18 @@ wait $service
 """
 
 
-@pytest.fixture(name="images", scope="module")
-def images_fixture(request, folder):
-    if "TORC_IMAGES" in os.environ:
-        return pathlib.Path(os.environ["TORC_IMAGES"])
-    output(ROOT / "packaging/make-image", request.getfixturevalue("package"), folder)
-    return folder
+@pytest.fixture(name="dist", scope="module")
+def dist_fixture(folder):
+    if "TORC_DIST" not in os.environ:
+        output("make", "dist", "REUSE=yes", cwd=ROOT)
+    return shutil.copytree(os.environ.get("TORC_DIST", ROOT / "build/dist"), folder / "dist")
 
 
 @pytest.fixture(name="buildah", scope="module")
-def buildah_fixture(folder, images):
+def buildah_fixture(folder, dist):
     """The words that run buildah with a storage that has only the two images."""
     words = ["buildah", "--root", folder / "storage", "--runroot", folder / "run", "--storage-driver", "vfs"]
-    for path in images.glob("*.oci.tar"):
+    for path in dist.glob("*.oci.tar"):
         output(*words, "pull", "--quiet", "oci-archive:%s" % path)
     return words
 
@@ -68,6 +68,36 @@ def start_twice(sandbox, buildah, image, uid, service, mounts):
     output("unshare", "--net", "--pid", "--mount-proc", "--kill-child", "sh", "-ec", 'ip link set lo up; "$@"', "sh",
            *buildah, "bud", "--isolation", "chroot", "--pull-never", *options, context)
     assert [path for path in volume.rglob("*") if path.suffix in (".rdb", ".aof")]
+
+
+def test_checksums_cover_all_files(dist):
+    checked = [line.removesuffix(": OK") for line in output("sha256sum", "--check", "SHA256SUMS", cwd=dist).splitlines()]
+    assert sorted(checked) == sorted(path.name for path in dist.glob("torc*")) and len(checked) == 4
+
+
+def test_package_serves(sandbox, dist):
+    """test_debian.py installs one."""
+    (package,) = dist.glob("*.deb")
+    output("dpkg-deb", "--extract", package, sandbox.folder / "package")
+    assert sandbox.server(program=sandbox.folder / "package/usr/bin/torc-server").client().incr("key") == 1
+
+
+def test_archive_runs_with_glibc_2_34(sandbox, dist, old_glibc):
+    (archive,) = dist.glob("*.tar.gz")
+    output("tar", "-xf", archive, "-C", sandbox.folder, "--strip-components=1")
+    # OpenSSL and libyaml are this machine's.
+    loader = [old_glibc / "ld-linux-x86-64.so.2", "--library-path", f"{old_glibc}:{old_glibc.parents[2]}/lib:/usr/lib/x86_64-linux-gnu"]
+    programs = list(sandbox.folder.glob("bin/*"))
+    assert len(programs) == 5 and (sandbox.folder / "share/doc/torc/copyright").exists()
+    for program in programs:
+        assert "sha=" in output(*loader, program, "--version", env={"LD_BIND_NOW": "1"})
+    script = sandbox.folder / "old-torc-server"
+    script.write_text('#!/bin/sh\nexec %s "$@"\n' % shlex.join(map(str, [*loader, sandbox.folder / "bin/torc-server"])))
+    script.chmod(0o755)
+    server = sandbox.server(program=script)
+    assert str(old_glibc.resolve() / "libc.so.6") in pathlib.Path(f"/proc/{server.pid}/maps").read_text()
+    assert server.client().eval("return redis.call('INCR', KEYS[1])", 1, "key") == 1 and server.client().save()
+    output(*loader, sandbox.folder / "bin/torc-check", server.folder / "dump.rdb")
 
 
 @pytest.mark.parametrize("image, uid", [("torc:latest", 6379), ("torc:redis", 999)])
