@@ -137,8 +137,7 @@ void acl_log_merge(struct acl_log *log, const struct acl_log *from) {
     }
 }
 
-static void reply_entry(const struct entry *e, struct resp_writer *w, int64_t now_ms,
-                        unsigned misread_fields) {
+static void reply_entry(const struct entry *e, struct resp_writer *w, int64_t now_ms) {
     static const char *const reasons[] = {[DENIED_NOTHING] = "unknown",     [DENIED_COMMAND] = "command",
                                           [DENIED_DATABASE] = "database",   [DENIED_KEY] = "key",
                                           [DENIED_CHANNEL] = "channel",     [DENIED_AUTH] = "auth",
@@ -155,7 +154,7 @@ static void reply_entry(const struct entry *e, struct resp_writer *w, int64_t no
     resp_double(w, (double)(now_ms - e->updated_ms) / 1000);
     struct buf client = {0};
     buf_append_str(&client, e->client);
-    client_line_fit(&client, misread_fields);
+    client_line_shorten(&client);
     resp_pair_cstr(w, "client-info", buf_cstr(&client));
     buf_deinit(&client);
     resp_pair_int(w, "entry-id", e->id);
@@ -163,11 +162,10 @@ static void reply_entry(const struct entry *e, struct resp_writer *w, int64_t no
     resp_pair_int(w, "timestamp-last-updated", e->updated_ms);
 }
 
-void acl_log_reply(const struct acl_log *log, struct resp_writer *w, size_t count, int64_t now_ms,
-                   unsigned misread_fields) {
+void acl_log_reply(const struct acl_log *log, struct resp_writer *w, size_t count, int64_t now_ms) {
     resp_array(w, count < log->count ? count : log->count);
     LIST_FOR(it, tmp, &log->entries) {
         if (count-- == 0) break;
-        reply_entry(LIST_OWNER(it, struct entry, link), w, now_ms, misread_fields);
+        reply_entry(LIST_OWNER(it, struct entry, link), w, now_ms);
     }
 }

@@ -27,9 +27,7 @@ struct acl_denial {
 void acl_log_init(struct acl_log *log);
 /* Records a copy of the denial, and trims the log to `max` entries. */
 void acl_log_add(struct acl_log *log, const struct acl_denial *denial, int64_t now_ms, int64_t max);
-/* `misread_fields` are those of the reader (common/connection/added_fields.h). */
-void acl_log_reply(const struct acl_log *log, struct resp_writer *w, size_t count, int64_t now_ms,
-                   unsigned misread_fields);
+void acl_log_reply(const struct acl_log *log, struct resp_writer *w, size_t count, int64_t now_ms);
 /* Merges copies of another log's entries in time order. Equal entries are combined and their counts added. */
 void acl_log_merge(struct acl_log *log, const struct acl_log *from);
 void acl_log_clear(struct acl_log *log);

@@ -76,8 +76,7 @@ struct acl_request {
     const struct command_spec *spec;
     const struct slice *argv;
     int argc;
-    int db;                  /* the caller's database */
-    unsigned misread_fields; /* by the caller's library */
+    int db; /* the caller's database */
     struct resp_writer *reply;
     int64_t now_ms;
     void *by;

@@ -25,7 +25,7 @@ static void run_log(struct acl_registry *r, const struct acl_request *q) {
     } else if (q->argc == 3 && !num_parse_int64(q->argv[2].ptr, q->argv[2].len, &count)) {
         resp_error(q->reply, "ERR value is not an integer or out of range");
     } else {
-        acl_log_reply(&r->denials, q->reply, count > 0 ? (size_t)count : 0, q->now_ms, q->misread_fields);
+        acl_log_reply(&r->denials, q->reply, count > 0 ? (size_t)count : 0, q->now_ms);
     }
 }
 

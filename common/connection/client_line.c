@@ -2,11 +2,8 @@
 #include "common/connection/client_line.h"
 #include "common/base/split.h"
 #include "common/base/version.h"
-#include "common/protocol/libraries.h"
 
 #define VERSION(major, minor) ((major) << 16 | (minor) << 8)
-/* Both end with go-redis 9.19, the first that skips fields which it does not know. */
-#define QUIRK_CLIENT_FIELDS QUIRK_STREAM_NACKED
 
 /* The fields that came after Redis 7.2, oldest first. */
 static const struct {
@@ -73,6 +70,6 @@ void client_line_write(struct buf *out, const struct client_line *l) {
     remove_newer_fields(out, start, version_number(version_announced()));
 }
 
-void client_line_fit(struct buf *line, unsigned misread_fields) {
-    if (misread_fields & QUIRK_CLIENT_FIELDS) remove_newer_fields(line, 0, VERSION(7, 2));
+void client_line_shorten(struct buf *line) {
+    remove_newer_fields(line, 0, VERSION(7, 2));
 }

@@ -35,7 +35,8 @@ struct client_line {
 
 /* Appends the fields of the announced version of Redis, without a line end. */
 void client_line_write(struct buf *out, const struct client_line *line);
-/* Removes the fields that the reader's library would fail on. `misread_fields`: see added_fields.h. */
-void client_line_fit(struct buf *line, unsigned misread_fields);
+/* Removes the fields that came after Redis 7.2, for CLIENT INFO and ACL LOG. Libraries parse these two
+ * replies, and some fail on a field that they do not know. */
+void client_line_shorten(struct buf *line);
 
 #endif

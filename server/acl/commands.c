@@ -10,7 +10,6 @@ static void run(struct acl *acl, struct call *call) {
                                                            .argv = call->argv,
                                                            .argc = call->argc,
                                                            .db = call->session->db_index,
-                                                           .misread_fields = call->session->misread_fields,
                                                            .reply = call->reply,
                                                            .now_ms = call->now_ms,
                                                            .by = call});

@@ -24,7 +24,7 @@ void cmd_client_info(struct call *call) {
     note_argv(call, true);
     client_describe(client_of(call->session), &text);
     note_argv(call, false);
-    client_line_fit(&text, call->session->misread_fields);
+    client_line_shorten(&text);
     buf_append_char(&text, '\n');
     resp_verbatim(call->reply, text.ptr, text.len, "txt");
     buf_deinit(&text);

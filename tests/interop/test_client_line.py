@@ -37,7 +37,7 @@ def test_traffic_is_counted(node):
     observer, client = connect(node), connect(node)
     client_id = client.run("CLIENT", "ID")
     client.run("WATCH", "a", "b")
-    own_line = client.run("CLIENT", "INFO")  # another client could ask before the last send is counted
+    own_line = client.run("CLIENT", "LIST", "ID", client_id)  # another client could ask before the last send is counted
     before = numbers(own_line)
     value = "v" * 300_000  # it is received in place
     assert replies(client, [("SET", "k", value), ("GET", "k"), ("PING",)]) == ["OK", value, "PONG"]
@@ -52,16 +52,13 @@ def test_traffic_is_counted(node):
     assert line_of(observer, client_id)["watch"] == 0
 
 
-def test_old_go_redis_gets_only_the_fields_that_it_parses(node):
+def test_the_replies_that_libraries_parse_keep_their_fields(node):
     client = connect(node)
     assert client.run("AUTH", "unknown", "password").startswith("WRONGPASS")
-    client.run("CLIENT", "SETINFO", "LIB-NAME", "go-redis(,go1.24)")
-    for version, expected in ("9.18.0", set(OF_7_2)), ("9.19.0", ALL):
-        client.run("CLIENT", "SETINFO", "LIB-VER", version)
-        line = client.run("CLIENT", "INFO")
-        assert set(fields(line)) == expected and line == " ".join(line.split()) + "\n"
-        assert set(fields(client.run("ACL", "LOG")[0]["client-info"])) == expected
-        assert set(fields(client.run("CLIENT", "LIST"))) == ALL
+    line = client.run("CLIENT", "INFO")
+    assert list(fields(line)) == OF_7_2 and line == " ".join(line.split()) + "\n"
+    assert list(fields(client.run("ACL", "LOG")[0]["client-info"])) == OF_7_2
+    assert set(fields(client.run("CLIENT", "LIST", "ID", client.run("CLIENT", "ID")))) == ALL
 
 
 def test_fields_follow_the_announced_version(sandbox):

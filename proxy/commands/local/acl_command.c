@@ -133,7 +133,6 @@ struct log_call {
     struct request *whole;
     struct acl_log all;
     size_t count;
-    unsigned misread_fields;
     bool resets;
 };
 
@@ -154,7 +153,7 @@ static void done(struct crew_call *call) {
     if (l->resets)
         resp_ok(w);
     else
-        acl_log_reply(&l->all, w, l->count, io_wall_us(t->io) / 1000, l->misread_fields);
+        acl_log_reply(&l->all, w, l->count, io_wall_us(t->io) / 1000);
     deferred_end(t, l->whole);
     deferred_finish(t, l->whole);
     acl_log_clear(&l->all);
@@ -179,7 +178,6 @@ void acl_command_log(struct local_call *call) {
     l->whole = deferred_create(call->client, call->spec);
     acl_log_init(&l->all);
     l->count = count > 0 ? (size_t)count : 0;
-    l->misread_fields = call->client->names.misread_fields;
     l->resets = resets;
     l->call.to = CREW_CLIENTS;
     l->call.visit = visit;

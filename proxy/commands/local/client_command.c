@@ -106,7 +106,7 @@ static bool matches(const struct client *c, const struct client_filter *f) {
 void client_command_info(struct local_call *call) {
     struct buf text = {0};
     client_command_describe(call->client, &text);
-    client_line_fit(&text, call->client->names.misread_fields);
+    client_line_shorten(&text);
     buf_append_char(&text, '\n');
     resp_verbatim(call->reply, text.ptr, text.len, "txt");
     buf_deinit(&text);

@@ -30,7 +30,7 @@ start_server {tags {clients}} {
         set fields {}
         foreach pair [split [string trim [r client info]]] { lappend fields [lindex [split $pair =] 0] }
         set fields
-    } {id addr laddr fd name age idle flags db sub psub ssub multi watch qbuf qbuf-free argv-mem multi-mem rbs rbp obl oll omem omem-shared omem-unshared tot-mem events cmd user redir resp lib-name lib-ver io-thread tot-net-in tot-net-out tot-cmds read-events avg-pipeline-len-sum avg-pipeline-len-cnt} {since:8.8}
+    } {id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free argv-mem multi-mem rbs rbp obl oll omem tot-mem events cmd user redir resp lib-name lib-ver} {since:7.2}
 
     test "tot-cmds counts a blocked command once it is answered" {
         set rd [named counted]

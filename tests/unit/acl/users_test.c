@@ -88,7 +88,7 @@ static void logs_are_merged(void **state) {
     struct buf text = {0};
     resp_pool_init(&pool);
     resp_writer_init(&w, &pool);
-    acl_log_reply(&all, &w, 10, 100000, 0);
+    acl_log_reply(&all, &w, 10, 100000);
     resp_writer_move(&w, &text);
     const char *at = buf_cstr(&text);
     static const char *const order[] = {"$6\r\nobject\r\n$1\r\nb", "$6\r\nobject\r\n$1\r\na",
