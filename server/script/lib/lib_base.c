@@ -2,6 +2,7 @@
  * interrupt. */
 #include "server/script/lib/libraries.h"
 #include "server/script/lua/frozen.h"
+#include "server/script/lua/small_table.h"
 #include "server/script/lua/source.h"
 #include "server/script/lua/text.h"
 #include "server/script/lua/traversal.h"
@@ -76,19 +77,19 @@ static int base_rawset(lua_State *L) {
 }
 
 static int base_next(lua_State *L) {
-    luaL_checktype(L, 1, LUA_TTABLE);
-    if (lua_gettop(L) != 2) lua_settop(L, 2);
-    if (traversal_next(L, 1)) return 2;
-    lua_pushnil(L);
-    return 1;
+    if (lua_istable(L, 1) && lua_isnoneornil(L, 2) && small_table_push_first(L)) return 2;
+    return traversal_lua_next(L);
 }
 
 /* Upvalues: LuaJIT's `next`, with which loops over arrays are fastest, and ours. */
 static int base_pairs(lua_State *L) {
     luaL_checktype(L, 1, LUA_TTABLE);
-    bool is_array = vm_is_array(L, 1);
-    if (!is_array) traversal_prepare(L, 1);
-    lua_pushvalue(L, lua_upvalueindex(is_array ? 1 : 2));
+    if (vm_is_array(L, 1)) {
+        lua_pushvalue(L, lua_upvalueindex(1));
+    } else if (!small_table_push_iterator(L)) {
+        traversal_prepare(L, 1);
+        lua_pushvalue(L, lua_upvalueindex(2));
+    }
     lua_pushvalue(L, 1);
     lua_pushnil(L);
     return 3;
@@ -245,6 +246,7 @@ void lib_base_open(lua_State *L) {
     frozen_make(L);
     lua_pushcclosure(L, base_getmetatable, 2);
     lua_setfield(L, -2, "getmetatable");
+    small_table_check_layout(L);
     lua_getfield(L, LUA_GLOBALSINDEX, "next");
     lua_getfield(L, -2, "next");
     lua_pushcclosure(L, base_pairs, 2);

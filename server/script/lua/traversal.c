@@ -268,3 +268,11 @@ int traversal_next_sorted(lua_State *L, int table) {
     remember(L, table);
     return 0;
 }
+
+int traversal_lua_next(lua_State *L) {
+    luaL_checktype(L, 1, LUA_TTABLE);
+    if (lua_gettop(L) != 2) lua_settop(L, 2);
+    if (traversal_next(L, 1)) return 2;
+    lua_pushnil(L);
+    return 1;
+}

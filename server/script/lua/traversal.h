@@ -14,6 +14,8 @@ int traversal_next_sorted(lua_State *L, int table);
 static inline int traversal_next(lua_State *L, int table) {
     return vm_is_array(L, table) ? lua_next(L, table) : traversal_next_sorted(L, table);
 }
+/* The function `next` of scripts. */
+int traversal_lua_next(lua_State *L);
 /* Saves work if the whole table is about to be traversed. */
 void traversal_prepare(lua_State *L, int table);
 

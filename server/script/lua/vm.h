@@ -50,6 +50,7 @@ struct vm {
     void *builtin_heap;
     int crowded_calls;       /* on the stacks that fresh_stack.c has left */
     size_t hash_mask_offset; /* of that field in LuaJIT's tables; 0: their layout is unknown */
+    bool has_small_tables;   /* see small_table.h */
     int traversed;           /* the registry's reference to a table of traversal.c, or 0; vm_tidy drops it */
 };
 

@@ -111,17 +111,40 @@ start_server {tags {scripting}} {
         return select(2, pcall(next, t, 'b'))
     } {*invalid key to 'next'}
 
-    test "An array is recognised, and gets LuaJIT's faster iterator" {
-        r eval {return {pairs({1, 2}) ~= next, pairs({1, 2, a = 1}) == next}} 0
-    } {1 1} torc
+    test "An array and a small table are recognised, and get faster iterators" {
+        r eval {return {pairs({1, 2}) ~= next, pairs({a = 1}) ~= next, pairs({1, 2, a = 1}) == next}} 0
+    } {1 1 1} torc
+
+    eval_with_tables "Tables of strings have one order at each size" {
+        local t, sorted = new(), {}
+        for i = 1, 80 do
+            local key = ({'', '\0', '\0a', '\255', 'k', 'k\0'})[i] or 'k' .. i * 37 % 101
+            t[key], sorted[i] = i, key
+            table.sort(sorted)
+            if keys_of(t) ~= table.concat(sorted, ' ') or next(t) ~= sorted[1] then return i end
+        end
+        return 'same'
+    } {same} torc
+
+    test "A loop that renames each key visits it once" {
+        r eval {local t = {a = 1, b = 2, c = 3} for k, v in pairs(t) do t[k], t['z' .. k] = nil, v end return {t.za, t.zb, t.zc}} 0
+    } {1 2 3} torc
+
+    test "The iterator of pairs takes any table and any key, as next does" {
+        assert_error {*bad argument #1*} {r eval {return pairs({a = 1})()} 0}
+        r eval {
+            local t = {a = 1, b = 2, c = 3}
+            local f = pairs(t)
+            return {f(t), f(t, nil), f(t, nil), f(t, 'b'), f(t, 'a'), f({x = 1}, nil), type(f(t, 'c')), type(f(t, 'b', 0))}} 0
+    } {a a a c b x nil string} torc
 
     test "A traversal leaves no trace on its table" {
         assert_equal {nil 7} [r eval {
-            local t = {a = 1}
+            local t = {0, a = 1}
             for _ in pairs(t) do end
             return {type(getmetatable(t)), setmetatable(t, {__index = {b = 7}}).b}} 0]
-        assert_error {*user_script:1: table index is nil*} {r eval {local t = {a = 1} pairs(t) t[nil] = 1} 0}
-        assert_error {*user_script:1: table index is NaN*} {r eval {local t = {a = 1} pairs(t) t[0/0] = 1} 0}
+        assert_error {*user_script:1: table index is nil*} {r eval {local t = {0, a = 1} pairs(t) t[nil] = 1} 0}
+        assert_error {*user_script:1: table index is NaN*} {r eval {local t = {0, a = 1} pairs(t) t[0/0] = 1} 0}
     }
 
     test "A traversed weak table loses its keys" {
