@@ -3,7 +3,7 @@
 DEBUG REPLICATE makes a Torc send what a newer server would."""
 import pytest
 
-from lib import ReplyError, wait_until
+from lib import wait_until
 from lib.resp import encode
 from lib.process import Process
 
@@ -131,16 +131,16 @@ def test_write_to_a_missing_or_different_value_keeps_the_link(sandbox, create, c
     assert primary.info("stats")["sync_full"] == 1
 
 
-def test_payload_without_a_checksum_is_taken_only_from_the_primary(sandbox):
+def test_payload_without_a_checksum_is_taken_from_a_client_and_from_the_primary(sandbox):
     """Redis 8 replicates the keys of an imported slot in this way."""
     primary, replica = pair(sandbox)
     connection = primary.connect()
     connection.run("RPUSH", "list", "a")
     payload = connection.run("DUMP", "list")[:-8] + bytes(8)
-    with pytest.raises(ReplyError, match="checksum"):
-        connection.run("RESTORE", "copy", 0, payload)
+    assert connection.run("RESTORE", "of-client", 0, payload) == "OK"
     connection.run("DEBUG", "REPLICATE", "RESTORE", "copy", 0, payload)
     wait_until(lambda: replica.run("LRANGE", "copy", 0, -1) == ["a"], "the replica has the key")
+    assert replica.run("LRANGE", "of-client", 0, -1) == ["a"]
 
 
 def server_with_commands(sandbox, commands):
