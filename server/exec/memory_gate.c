@@ -35,10 +35,22 @@ static bool limited(void *owner) {
     return ((const struct memory_gate *)owner)->keyspace->conf.maxmemory != 0;
 }
 
+/* A unit keeps the names of its evicted keys for the observers. In one long unit, they could take as much
+ * memory as the keys free. */
+static enum evict_result make_all_room(struct keyspace *ks, const size_t *leaving_bytes) {
+    for (;;) {
+        uint64_t removed = ks->stats.evicted_keys + ks->stats.expired_keys;
+        enum evict_result result = evict_make_room(ks, leaving_bytes, KEYS_PER_TENACITY);
+        if (result != EVICT_GOES_ON || removed == ks->stats.evicted_keys + ks->stats.expired_keys)
+            return result;
+        unit_end(ks, NULL);
+    }
+}
+
 static enum evict_result make_room(struct memory_gate *gate, const size_t *leaving_bytes, uint64_t start) {
     struct keyspace *ks = gate->keyspace;
     int tenacity = ks->conf.maxmemory_eviction_tenacity;
-    if (tenacity == 100) return evict_make_room(ks, leaving_bytes, SIZE_MAX);
+    if (tenacity == 100) return make_all_room(ks, leaving_bytes);
     double us_max = (tenacity + 1) * US_PER_TENACITY;
     uint64_t until = gate->measured ? start + (uint64_t)(us_max * clock_cycles_per_us()) : UINT64_MAX;
     uint64_t tolerated = ks->evicting && !evict_loses_ground(ks) ? gate->left_excess : 0;

@@ -190,6 +190,18 @@ start_server {tags {tracking torc cold:evicts}} {
     }
 }
 
+start_server {tags {tracking torc external:skip cold:measures} overrides {maxmemory-policy allkeys-lru maxmemory-eviction-tenacity 100}} {
+    test "Long names of evicted keys do not cause more evictions" {
+        set rd [redis_deferring_client]
+        $rd client tracking on
+        $rd read
+        for {set i 0} {$i < 1000} {incr i} { r set $i[string repeat x 1000] v }
+        r config set maxmemory [expr {[s used_memory] - 200000}]
+        assert_range [r dbsize] 600 950
+        $rd close
+    }
+}
+
 start_server {tags {tracking torc}} {
     test "NOLOOP does not hide the change of another client in the same turn" {
         set rd [redis_deferring_client]
