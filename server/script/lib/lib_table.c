@@ -77,14 +77,15 @@ static int table_sort(lua_State *L) {
         lua_pushvalue(L, lua_upvalueindex(2));
         lua_replace(L, 2);
     }
-    if (unlikely(lua_getmetatable(L, 1))) { /* values may move into holes */
-        lua_pop(L, 1);
-        traversal_announce_range(L, 1, 1, (int)lua_objlen(L, 1));
-    }
     vm_check_stack(L);
+    /* Values may move into holes. The comparison may raise an error, or traverse the table meanwhile. */
+    int length = (int)lua_objlen(L, 1);
+    traversal_announce_range(L, 1, 1, length);
     lua_pushvalue(L, lua_upvalueindex(1));
-    lua_insert(L, 1);
+    lua_pushvalue(L, 1);
+    lua_pushvalue(L, 2);
     lua_call(L, 2, 0);
+    traversal_announce_range(L, 1, 1, length);
     return 0;
 }
 

@@ -92,8 +92,7 @@ enum visit_step visit_next(struct visit *v) {
         return VISIT_VALUE;
     }
     if (v->level.method == VISIT_BY_NEXT) {
-        bool has_entry = traversal_next(L, lua_gettop(L) - 1);
-        must(has_entry);
+        if (!traversal_next(L, lua_gettop(L) - 1)) luaL_error(L, "table was changed by an unfinished sort");
         lua_pushvalue(L, -2);
         return VISIT_KEY;
     }

@@ -4,11 +4,11 @@
  *
  * A table without a metatable gets the holder as a hidden one. The index then learns of each new key and
  * stays valid, so a loop that calls next(t) after each change is not quadratic. For a table with its own
- * metatable, the holder is kept in the VM's `traversed`, until a traversal of that table begins or ends.
+ * metatable, the holder is kept in the VM's `traversed`, until a traversal of that table ends or replaces it.
  *
  * Cleared keys leave the index when a traversal meets them. The order of two keys never changes, so a
- * traversal can continue in a newer index, even from a cleared key. It skips keys that were added after it
- * began, or a loop that derives a higher key from each key would never end. */
+ * traversal can continue in a newer index, even from a cleared key. It skips keys that were added after the
+ * table's latest traversal began, or a loop that derives a higher key from each key would never end. */
 #include "server/script/lua/traversal.h"
 #include "server/script/lua/frozen.h"
 #include "server/script/lua/key_index.h"
@@ -70,10 +70,9 @@ void traversal_announce(lua_State *L, int table, int key) {
 
 void traversal_announce_range(lua_State *L, int table, int first, int last) {
     for (int64_t i = first; i <= last && push_hidden(L, table); i++) {
-        lua_rawgeti(L, table, (int)i);
         lua_pushinteger(L, i);
-        if (lua_isnil(L, -2)) traversal_announce(L, table, lua_gettop(L));
-        lua_pop(L, 3);
+        traversal_announce(L, table, lua_gettop(L));
+        lua_pop(L, 2);
         vm_tick(L);
     }
 }
@@ -88,7 +87,8 @@ static int on_new_key(lua_State *L) {
 
 /* --- the tables that this script has traversed --- */
 
-/* Pushes the table's entry: a holder, true if a traversal has begun without one, or nil. */
+/* Pushes the table's entry: a holder, true if a table without a metatable was asked for its first key, or
+ * nil. */
 static void recall(lua_State *L, int table) {
     int traversed = vm_of(L)->traversed;
     if (traversed == 0) {
@@ -157,15 +157,27 @@ void traversal_prepare(lua_State *L, int table) {
     lua_pop(L, 1);
 }
 
+/* Whether the key below the holder is the one that the last step has returned. */
+static bool is_latest(lua_State *L, const struct key_index *index) {
+    lua_rawgeti(L, -1, (int)index->latest);
+    bool is_equal = lua_rawequal(L, -1, -3);
+    lua_pop(L, 1);
+    return is_equal;
+}
+
 /* Pushes the holder of a table that has no hidden metatable. Returns NULL and pushes nothing if a search for
  * the lowest key is cheaper, as when a script only asks whether the table is empty. */
 static struct key_index *push_other_holder(lua_State *L, int table) {
     bool begins = lua_isnil(L, -1), is_plain = !has_metatable(L, table);
     recall(L, table);
     int entry = lua_type(L, -1);
-    if (!is_plain && !begins && entry == LUA_TTABLE) return index_in(L);
+    if (!is_plain && entry == LUA_TTABLE && !begins) {
+        struct key_index *index = index_in(L);
+        if (!index->is_stale || is_latest(L, index)) return index;
+    }
     lua_pop(L, 1);
-    if (begins && (!is_plain || entry == LUA_TNIL)) {
+    if (begins && !is_plain) return NULL;
+    if (begins && entry == LUA_TNIL) {
         lua_pushboolean(L, 1);
         remember(L, table);
         return NULL;
@@ -194,17 +206,15 @@ static int step_to_lowest(lua_State *L, int table) {
         lua_pop(L, 1);
         return 0;
     }
+    /* The table may have new keys. So an older index only serves to continue the loop that has built it. */
+    recall(L, table);
+    struct key_index *older = lua_istable(L, -1) ? index_in(L) : NULL;
+    if (older) older->is_stale = true;
+    if (older && is_latest(L, older)) older->latest = 0;
+    lua_pop(L, 1);
     lua_pushvalue(L, -1);
     lua_rawget(L, table);
     return 1;
-}
-
-/* Whether the key below the holder is the one that the last step has returned. */
-static bool is_latest(lua_State *L, const struct key_index *index) {
-    lua_rawgeti(L, -1, (int)index->latest);
-    bool is_equal = lua_rawequal(L, -1, -3);
-    lua_pop(L, 1);
-    return is_equal;
 }
 
 /* Begins a traversal after the key below the holder. Replaces a stale holder, and returns the index. */

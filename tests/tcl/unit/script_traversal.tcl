@@ -65,6 +65,26 @@ start_server {tags {scripting}} {
         return {count(a), count(b), count(c), count(d), count(e)}
     } {10 10 10 8 9}
 
+    eval_with_tables "A sort whose comparison traverses the table loses no key" {
+        local t = new()
+        for i = 1, 8 do t[i] = i end
+        t[3], t[true] = nil, 1
+        table.sort(t, function(a, b) keys_of(t) pcall(cmsgpack.pack, t) return (a or 0) < (b or 0) end)
+        return {keys_of(t), #cmsgpack.pack(t)}
+    } {{2 3 4 5 6 7 8 true} 17} torc
+
+    eval_with_tables "A loop can ask whether its table is empty, and a later loop sees new keys" {
+        local t, visits = new(), 0
+        for i = 1, 300 do t['k' .. i] = i end
+        for k in pairs(t) do
+            t[k], visits = nil, visits + 1
+            if not next(t) or visits == 298 then break end
+        end
+        next(t, (next(t)))
+        t.k98, t.z = nil, 1
+        return {visits, keys_of(t)}
+    } {298 {k99 z}} torc
+
     eval_with_tables "A loop that adds a key for each key ends" {
         local t, visits = new(), 0
         for i = 1, 100 do t['k' .. i] = i end
