@@ -190,18 +190,11 @@ static void begin_reload(struct persist *p) {
 
 /* --- whose the file is --- */
 
-static bool names_foreign_file(const struct persist *p) {
-    char *path = persist_file_path(p);
-    bool is_foreign = p->foreign_path && strcmp(path, p->foreign_path) == 0;
-    mem_free(path);
-    return is_foreign;
-}
-
 /* While there are save points. Without them a snapshot locks its file by itself, as long as it is made. */
 static bool claim_file(struct persist *p, struct buf *why) {
     const char *folder = *p->folder, *name = p->conf.dbfilename;
     struct io_lockfile next = {0};
-    bool is_foreign = names_foreign_file(p), wanted = p->conf.save.count > 0 && !is_foreign;
+    bool wanted = p->conf.save.count > 0;
     p->claim_later = wanted && p->snapshot_takes_lock && p->snapshot;
     if (p->claim_later || (wanted && file_locks_holds(&p->lock, folder, name))) {
         p->file_is_foreign = false;
@@ -218,7 +211,7 @@ static bool claim_file(struct persist *p, struct buf *why) {
     else
         io_lockfile_release(&p->lock);
     p->lock = next;
-    p->file_is_foreign = is_foreign;
+    p->file_is_foreign = false;
     return true;
 }
 
@@ -226,7 +219,9 @@ bool persist_apply_files(void *persist, struct conf_error *err) {
     struct persist *p = persist;
     struct buf why = {0};
     if (p->io == NULL) return true;
+    bool was_foreign = p->file_is_foreign;
     bool ok = claim_file(p, &why) || conf_fail(err, "%s", buf_cstr(&why));
+    if (ok && was_foreign) p->stats.last_ok = true; /* or the save points would begin by refusing writes */
     buf_deinit(&why);
     return ok;
 }
@@ -261,8 +256,8 @@ static bool claim_at_start(struct persist *p) {
     file_locks_init(&p->locks, p->io, p->log, p->port);
     bool ok = claim_file(p, &why);
     if (!ok && p->may_be_second && !replaces_holder(p, &why)) {
-        p->foreign_path = persist_file_path(p);
         ok = p->file_is_foreign = true;
+        p->stats.last_ok = false;
     }
     if (why.len)
         log_warning(p->log, "%s: %s. Give this one a `dir` or a `dbfilename` of its own.",
@@ -310,7 +305,7 @@ static void task_done(void *owner, const char *error) {
     p->too_slow = false;
     p->snapshot = NULL;
     io_lockfile_release(&p->leaving);
-    if (p->claim_later) claim_now(p);
+    if (p->claim_later || (p->file_is_foreign && error == NULL)) claim_now(p);
     if (error && may_pass && task != PERSIST_NOTHING && !p->flushed && !p->cancelled) {
         put_off(p, error);
         return;
@@ -646,7 +641,6 @@ void persist_deinit(struct persist *p) {
     backpressure_deinit(&p->backpressure);
     persist_let_go(p);
     file_locks_deinit(&p->locks);
-    mem_free(p->foreign_path);
     libraries_clear(&p->functions);
 }
 

@@ -98,12 +98,11 @@ struct persist {
     bool claim_later;           /* there are now */
     struct io_lockfile leaving; /* of one under way, whose name is not the configured one any more */
     /* A second server in a folder starts although the first has locked the snapshot. */
-    bool may_be_second;      /* set before persist_start */
-    char *foreign_path;      /* owned; the first server's snapshot, or NULL */
-    bool file_is_foreign;    /* the options still name that file, so the save points are suspended */
-    struct origin origin;    /* of what is in memory */
-    bool origin_is_loaded;   /* it comes from a file */
-    uint64_t least_era;      /* of it, if the snapshot is loaded at the start */
+    bool may_be_second;    /* set before persist_start */
+    bool file_is_foreign;  /* the save points are suspended, until an operator saves or changes the options */
+    struct origin origin;  /* of what is in memory */
+    bool origin_is_loaded; /* it comes from a file */
+    uint64_t least_era;    /* of it, if the snapshot is loaded at the start */
     struct file_head found;  /* the snapshot that the start found; not plain: there is none */
     struct io_file_id known; /* the snapshot that was loaded or written last: the next one may replace it */
 

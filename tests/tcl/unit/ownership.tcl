@@ -40,10 +40,9 @@ tags {external:skip torc} {
             set snapshot [server::read_whole $folder/dump.rdb]
             start_server [list overrides [list dir $folder save "1 1"]] {
                 verify_log_message 0 "*will NOT SAVE*belongs to another server (pid [srv -1 pid] *" 0
-                assert_equal first [r get owner]
+                assert_equal {first err} [list [r get owner] [s rdb_last_bgsave_status]]
                 assert_error ERR {r save}
-                r bgsave
-                wait_for_condition 500 10 { [s rdb_last_bgsave_status] eq "err" } else { fail "BGSAVE has not failed" }
+                assert_error {*belongs to another server*} {r config set save "1 2"}
                 r flushall
                 r set owner second
                 assert_equal {save {1 1}} [r config get save]
@@ -63,7 +62,7 @@ tags {external:skip torc} {
         }
     } {} {}
 
-    test "A second server that outlives the first saves only on request, and keeps the first one's snapshot" {
+    test "A second server that outlives the first takes the file only on request, and keeps the first one's snapshot" {
         set folder [tmpdir ownership]
         start_server [list overrides [list dir $folder save "100000 1"]] {
             r set owner first
@@ -77,6 +76,10 @@ tags {external:skip torc} {
                 assert_equal $snapshot [server::read_whole $folder/dump.rdb]
                 r save
                 assert_equal $snapshot [server::read_whole [glob $folder/dump.rdb.old-*]]
+                r set owner second
+                restart_server 0 true false
+                wait_done_loading r
+                assert_equal second [r get owner]
             }
         }
     } {} {}
