@@ -1,8 +1,11 @@
 /* Loads users from options, `user` lines and the ACL file, and saves them (see registry.h). A new set of
  * users is parsed completely before it replaces the current one, so an error changes nothing. */
 #include "common/acl/registry.h"
+#include "commands/command_ids.h"
+#include "common/acl/rights.h"
 #include "common/base/mem.h"
 #include "common/conf/conf_changes.h"
+#include <stdlib.h>
 
 #define DEFAULT SLICE("default")
 
@@ -120,8 +123,21 @@ static bool keeps_logins(const struct acl_user *old, const struct acl_user *now)
     return !old->any_password;
 }
 
+/* A monitor and a replica get data without sending another command, so no later check would stop them. */
+static bool keeps_streams(const struct acl_user *old, const struct acl_user *now) {
+    static const enum command_id streams[] = {CMD_MONITOR, CMD_SYNC, CMD_PSYNC};
+    for (size_t i = 0; i < sizeof(streams) / sizeof(*streams); i++) {
+        const struct command_spec *spec = command_by_id(streams[i]);
+        struct slice argv[] = {slice_of(spec->name), SLICE("?"), SLICE("-1")};
+        int argc = abs(spec->arity);
+        if (!rights_check(old, spec, argv, argc, 0).denied && rights_check(now, spec, argv, argc, 0).denied)
+            return false;
+    }
+    return true;
+}
+
 /* Replaces the current users by `users`, which is emptied. Sessions get their user's new rights, or are
- * disconnected if their login may have been revoked. */
+ * disconnected if their login or their stream may have been revoked. */
 static void replace(struct acl_registry *r, struct users *users, void *by) {
     if (users_find(users, DEFAULT) == NULL) users_add(users, create_default(r));
     users_inherit_all(users);
@@ -131,7 +147,7 @@ static void replace(struct acl_registry *r, struct users *users, void *by) {
         acl_user_describe(old, &before);
         if (now) acl_user_describe(now, &after);
         bool same = slice_eq(buf_slice(&before), buf_slice(&after));
-        if (!keeps_logins(old, now)) r->parts.ops->ended(r->parts.owner, old, by);
+        if (!keeps_logins(old, now) || !keeps_streams(old, now)) r->parts.ops->ended(r->parts.owner, old, by);
         if (now == NULL) {
             users_remove(&r->users, old);
         } else if (!same || old->roles.count) {

@@ -135,23 +135,24 @@ start_server [list overrides [list dir $folder aclfile users.acl requirepass bos
 
     test "ACL LOAD disconnects only clients whose login it revokes" {
         r auth boss
-        set users {ann bob cat dan eve fay}
+        set users {ann bob cat dan eve fay gus}
         foreach name $users {
             r acl setuser $name on >$name +ping
             set $name [redis_client]
             [set $name] auth $name $name
         }
         r acl setuser eve nopass
+        r acl setuser gus +monitor
         write_bytes $folder/users.acl [join {
             "user ann on >a >ann >more ~* &* +@all" "user bob on >b >bob ~c* +@all"
-            "user cat on >other +ping" "user dan off >dan +ping" "user eve on >eve +ping"
+            "user cat on >other +ping" "user dan off >dan +ping" "user eve on >eve +ping" "user gus on >gus +ping"
         } "\n"]
         assert_equal OK [r acl load]
         assert_equal PONG [$ann ping]
         assert_equal {} [$bob get c]
         assert_error {NOPERM*} {$bob get b}
-        foreach name {cat dan eve fay} { assert_error {*I/O error*} {[set $name] ping} }
-        assert_equal {ann bob cat dan default eve} [r acl users]
+        foreach name {cat dan eve fay gus} { assert_error {*I/O error*} {[set $name] ping} }
+        assert_equal {ann bob cat dan default eve gus} [r acl users]
         foreach name $users { [set $name] close }
     } {} {torc}
 
