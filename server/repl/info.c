@@ -51,7 +51,8 @@ static void write_uplink(const struct repl *r, struct buf *out) {
          u->stats.down_us / 1000000 +
              (u->state != UPLINK_UP && u->stats.was_up ? seconds_since(r, u->down_since_us) : 0));
     LINE("master_current_sync_attempts:%llu\r\nmaster_total_sync_attempts:%llu\r\n",
-         (unsigned long long)u->stats.attempts, (unsigned long long)u->stats.attempts_total);
+         (unsigned long long)u->stats.attempts,
+         (unsigned long long)(u->stats.attempts_total - u->stats.attempts_elsewhere));
     unsigned long long buffered = uplink_sync_waiting_bytes(u), peak = u->stats.sync_buffer_peak;
     LINE("replica_full_sync_buffer_size:%llu\r\nreplica_full_sync_buffer_peak:%llu\r\n", buffered, peak);
     LINE("replicas_repl_buffer_size:%llu\r\nreplicas_repl_buffer_peak:%llu\r\n", buffered, peak);

@@ -30,6 +30,12 @@ def test_replication(sandbox):
     state = replica.info("replication")
     assert state["master_total_sync_attempts"] - before == state["master_current_sync_attempts"] > 0
 
+    other = sandbox.server("--repl-diskless-sync-delay", 0)
+    replica.run("REPLICAOF", other.host, other.port)
+    wait_until(lambda: replica.info("replication")["master_link_status"] == "up", "it follows another primary")
+    state = replica.info("replication")
+    assert (state["master_total_sync_attempts"], state["master_current_sync_attempts"]) == (1, 1)
+
 
 @pytest.mark.quick
 def test_clients_and_expiry(sandbox):

@@ -168,7 +168,11 @@ void uplink_follow(struct uplink *u, const char *host, int port, bool by_operato
     if (!same || !repl_is_managed(u->parts.membership)) u->rejected_delay_us = u->paused_until_us = 0;
     end_link(u, AFTER_LOAD_RECONNECT);
     if (!same && u->old_data == OLD_DATA_POSTPONED) u->old_data = OLD_DATA_SERVED;
-    if (!same) u->far.relay_after_us = u->far.relay_pause_us = 0;
+    if (!same) {
+        u->far.relay_after_us = u->far.relay_pause_us = 0;
+        u->stats.attempts = 0;
+        u->stats.attempts_elsewhere = u->stats.attempts_total;
+    }
     mem_free(u->host);
     u->host = copy;
     u->port = port;

@@ -54,6 +54,7 @@ struct uplink_parts {
 
 struct uplink_stats {
     uint64_t attempts, attempts_total; /* to connect: since the link was last lost, and ever */
+    uint64_t attempts_elsewhere;       /* the part of the total that went to earlier primaries */
     uint64_t sync_buffer_peak;
     int64_t down_us; /* the outages that have ended, added up */
     bool was_up;
