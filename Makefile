@@ -270,8 +270,8 @@ endef
 
 $(COMMON_LIB): $(call obj,$(COMMON_SRC)) $(GENERATED_OBJ) $(LLHTTP_OBJ)
 	$(archive)
-ifeq ($(BUILD),release)
-# Link-time optimisation is most of the build. A partial link does it once for a library, and not again for each of its programs.
+ifeq ($(BUILD)$(findstring clang,$(CC)),release)
+# Link-time optimisation is most of the build. With gcc, a partial link does it once for a library, and not again for each of its programs.
 $(OUT)/obj/server.o: $(call obj,$(SERVER_SRC)) $(COMMON_LIB)
 $(OUT)/obj/proxy.o: $(call obj,$(PROXY_SRC)) $(COMMON_LIB)
 $(OUT)/obj/server.o $(OUT)/obj/proxy.o:
