@@ -100,6 +100,12 @@ def test_archive_runs_with_glibc_2_34(sandbox, dist, old_glibc):
     output(*loader, sandbox.folder / "bin/torc-check", server.folder / "dump.rdb")
 
 
+def test_image_has_the_public_sources_of_debian(buildah):
+    tree = pathlib.Path(output(*buildah, "mount", output(*buildah, "from", "--pull-never", "torc:latest").strip()).strip())
+    sources = (tree / "etc/apt/sources.list").read_text().splitlines()
+    assert len(sources) == 3 and all(".debian.org/" in line for line in sources)
+
+
 @pytest.mark.parametrize("image, uid", [("torc:latest", 6379), ("torc:redis", 999)])
 def test_image_keeps_its_data_with_its_own_command(sandbox, buildah, image, uid):
     start_twice(sandbox, buildah, image, uid, {}, {})
