@@ -1,6 +1,9 @@
 # Read after a suite's harness. The harness survives an error inside a test, but an error between two tests ends their whole block, or the
 # unit. Here such an error is reported as a failed test, and the block goes on with its next statement.
 
+# The programs that make background load read this file too, without the rest of the harness.
+if {[info commands start_server] eq ""} return
+
 proc run_statements {script} {
     set statement ""
     foreach line [split $script\n \n] {
