@@ -544,7 +544,7 @@ clean: ## throw build/ away
 	@rm -rf build
 
 .PHONY: install
-install: ## install to PREFIX=/usr/local below DESTDIR (REDIS_NAMES=no omits Redis's and Valkey's names)
+install: ## install to PREFIX=/usr/local below DESTDIR (REDIS_NAMES=no: only Torc's names)
 	@$(SUBMAKE) -s -j$(CORES) BUILD=$(BUILD) programs
 	@$(PYTHON) packaging/install $(OUT) "$(PREFIX)" "$(DESTDIR)"
 ifneq ($(REDIS_NAMES),no)
@@ -566,7 +566,7 @@ endif
 	@TORC_COMMIT=$(TORC_COMMIT) packaging/make-deb
 
 .PHONY: dist
-dist: ## build what a release publishes into build/dist: package, archive, images, checksums; needs root
+dist: ## a release's package, archive, images and checksums in build/dist; needs root
 	@test "$$(id -u)" = 0 || { echo "make dist needs root, for debootstrap and buildah." >&2; exit 1; }
 	@deps/install dist
 	@$(SUBMAKE) deb

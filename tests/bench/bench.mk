@@ -12,7 +12,7 @@ bench-commands: ## every command in each encoding, beside Redis 8.8 and Valkey 9
 bench-dashboards: ## long queries and exports in a full cache, through a failover
 bench-disk: ## values on disk, beside Kvrocks and memcached's extstore
 bench-encrypted: ## what TLS costs, beside Redis with the same certificates
-bench-evictions: ## what an eviction costs when large values displace small ones, beside Redis 8.8
+bench-evictions: ## evictions when large values displace small ones, beside Redis 8.8
 bench-failover: ## how long a group is without a primary that dies
 bench-files: ## bytes written, disk space and starts of a session store, beside Redis 8.8
 bench-floor: ## CPU above ok_server's, beside both peers, and the cost of hash slots

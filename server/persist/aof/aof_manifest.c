@@ -6,7 +6,7 @@
 #include "common/conf/conf_words.h"
 
 #define LINE_BYTES 1024
-#define SEQ_MAX  (INT64_MAX / 2) /* nobody gets there by counting */
+#define SEQ_MAX    (INT64_MAX / 2) /* nobody gets there by counting */
 
 static void file_free(struct aof_file *f) {
     mem_free(f->name);
