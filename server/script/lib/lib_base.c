@@ -47,6 +47,7 @@ static int base_setmetatable(lua_State *L) {
     table_operands(L, 1, 2);
     if (!is_given) return luaL_argerror(L, 2, "nil or table expected");
     if (!lua_isnil(L, 2)) luaL_checktype(L, 2, LUA_TTABLE);
+    traversal_before_setmetatable(L, 1);
     if (!luaL_getmetafield(L, 1, "__metatable")) return lua_setmetatable(L, 1); /* always 1 */
     return frozen_is(L, 1) ? frozen_raise(L) : luaL_error(L, "cannot change a protected metatable");
 }
@@ -87,8 +88,7 @@ static int base_pairs(lua_State *L) {
     if (vm_is_array(L, 1)) {
         lua_pushvalue(L, lua_upvalueindex(1));
     } else if (!small_table_push_iterator(L)) {
-        traversal_prepare(L, 1);
-        lua_pushvalue(L, lua_upvalueindex(2));
+        lua_pushvalue(L, lua_upvalueindex(traversal_prepare(L, 1) ? 2 : 1));
     }
     lua_pushvalue(L, 1);
     lua_pushnil(L);

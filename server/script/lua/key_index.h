@@ -29,7 +29,7 @@ struct key_index {
     uint32_t ids_used, capacity; /* the id of a removed key is not used again */
     uint32_t latest;             /* the id of the key that a traversal has last returned, or 0 */
     uint32_t ids_visited;        /* `ids_used` when that traversal began */
-    bool is_stale;               /* the table may have a key that the index lacks */
+    bool is_stale;               /* a new key of the table did not fit */
     struct key_node nodes[];     /* by id; nodes[0].next is the lowest key */
 };
 

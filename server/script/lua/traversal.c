@@ -4,7 +4,8 @@
  *
  * A table without a metatable gets the holder as a hidden one. The index then learns of each new key and
  * stays valid, so a loop that calls next(t) after each change is not quadratic. For a table with its own
- * metatable, the holder is kept in the VM's `traversed`, until a traversal of that table ends or replaces it.
+ * metatable, the holder is kept in the VM's `traversed`, until a traversal of that table begins or ends.
+ * Each traversal must then look at all keys, so a large one keeps LuaJIT's order instead.
  *
  * Cleared keys leave the index when a traversal meets them. The order of two keys never changes, so a
  * traversal can continue in a newer index, even from a cleared key. It skips keys that were added after the
@@ -13,6 +14,8 @@
 #include "server/script/lua/frozen.h"
 #include "server/script/lua/key_index.h"
 #include <math.h>
+
+#define SORTED_SLOTS_MAX 128 /* of a table with a metatable of its own */
 
 /* Returns the index of the holder on top of the stack. Scripts cannot get a userdata, so this returns NULL
  * for their own metatables. */
@@ -87,8 +90,7 @@ static int on_new_key(lua_State *L) {
 
 /* --- the tables that this script has traversed --- */
 
-/* Pushes the table's entry: a holder, true if a table without a metatable was asked for its first key, or
- * nil. */
+/* Pushes the table's entry: a holder, true if a traversal has begun without one, or nil. */
 static void recall(lua_State *L, int table) {
     int traversed = vm_of(L)->traversed;
     if (traversed == 0) {
@@ -151,10 +153,34 @@ static struct key_index *attach_holder(lua_State *L, int table) {
     return index;
 }
 
-void traversal_prepare(lua_State *L, int table) {
-    if (has_metatable(L, table)) return;
-    attach_holder(L, table);
+/* For a table with a metatable of its own. A traversal that began before it got that stays in its index. */
+static bool keeps_jit_order(lua_State *L, int table, bool begins) {
+    if (vm_slot_count(L, table) <= SORTED_SLOTS_MAX) return false;
+    recall(L, table);
+    bool has_index = lua_istable(L, -1);
     lua_pop(L, 1);
+    if (has_index && begins) {
+        lua_pushnil(L);
+        remember(L, table);
+    }
+    return begins || !has_index;
+}
+
+bool traversal_prepare(lua_State *L, int table) {
+    if (!has_metatable(L, table))
+        attach_holder(L, table);
+    else if (!push_hidden(L, table))
+        return !keeps_jit_order(L, table, true);
+    lua_pop(L, 1);
+    return true;
+}
+
+void traversal_before_setmetatable(lua_State *L, int table) {
+    struct key_index *index = push_hidden(L, table);
+    if (index && index->latest && !index->is_stale)
+        remember(L, table);
+    else if (index)
+        lua_pop(L, 1);
 }
 
 /* Whether the key below the holder is the one that the last step has returned. */
@@ -171,13 +197,9 @@ static struct key_index *push_other_holder(lua_State *L, int table) {
     bool begins = lua_isnil(L, -1), is_plain = !has_metatable(L, table);
     recall(L, table);
     int entry = lua_type(L, -1);
-    if (!is_plain && entry == LUA_TTABLE && !begins) {
-        struct key_index *index = index_in(L);
-        if (!index->is_stale || is_latest(L, index)) return index;
-    }
+    if (!is_plain && !begins && entry == LUA_TTABLE) return index_in(L);
     lua_pop(L, 1);
-    if (begins && !is_plain) return NULL;
-    if (begins && entry == LUA_TNIL) {
+    if (begins && (!is_plain || entry == LUA_TNIL)) {
         lua_pushboolean(L, 1);
         remember(L, table);
         return NULL;
@@ -206,12 +228,6 @@ static int step_to_lowest(lua_State *L, int table) {
         lua_pop(L, 1);
         return 0;
     }
-    /* The table may have new keys. So an older index only serves to continue the loop that has built it. */
-    recall(L, table);
-    struct key_index *older = lua_istable(L, -1) ? index_in(L) : NULL;
-    if (older) older->is_stale = true;
-    if (older && is_latest(L, older)) older->latest = 0;
-    lua_pop(L, 1);
     lua_pushvalue(L, -1);
     lua_rawget(L, table);
     return 1;
@@ -271,6 +287,7 @@ int traversal_next_sorted(lua_State *L, int table) {
     struct key_index *index = push_hidden(L, table);
     if (index) return step_in_index(L, table, index);
     if (frozen_is(L, table)) return step_in_view(L, table);
+    if (has_metatable(L, table) && keeps_jit_order(L, table, lua_isnil(L, -1))) return lua_next(L, table);
     index = push_other_holder(L, table);
     if (index == NULL) return step_to_lowest(L, table);
     if (step_in_index(L, table, index)) return 1;

@@ -16,8 +16,9 @@ static inline int traversal_next(lua_State *L, int table) {
 }
 /* The function `next` of scripts. */
 int traversal_lua_next(lua_State *L);
-/* Saves work if the whole table is about to be traversed. */
-void traversal_prepare(lua_State *L, int table);
+/* Saves work if the whole table is about to be traversed. False: lua_next serves for this traversal. */
+bool traversal_prepare(lua_State *L, int table);
+void traversal_before_setmetatable(lua_State *L, int table);
 
 /* Like lua_getmetatable, but ignores a hidden one. */
 bool traversal_get_metatable(lua_State *L, int table);

@@ -76,6 +76,16 @@ static inline bool vm_is_array(lua_State *L, int table) {
     return offset != 0 && hash_mask == 0;
 }
 
+/* How many values the table has room for, or 0 if that is unknown. The array's size stands before the mask.
+ */
+static inline size_t vm_slot_count(lua_State *L, int table) {
+    size_t offset = vm_of(L)->hash_mask_offset;
+    uint32_t sizes[2];
+    if (offset == 0) return 0;
+    memcpy(sizes, (const char *)lua_topointer(L, table) + offset - sizeof(*sizes), sizeof(sizes));
+    return (size_t)sizes[0] + sizes[1] + 1;
+}
+
 /* Call between scripts: frees the garbage of a large script now, instead of at the expense of later ones.
  * Updates `garbage_bytes`. */
 void vm_tidy(struct vm *vm);
