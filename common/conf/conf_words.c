@@ -13,9 +13,19 @@
 #include "common/base/split.h"
 #include <ctype.h>
 
+/* A template leaves a CR inside a line, when it inserts a word from a file with CRLF. */
+static bool is_stray_cr(struct slice text, size_t at) {
+    size_t first = 0;
+    while (text.ptr[first] == ' ' || text.ptr[first] == '\t')
+        first++;
+    return text.ptr[first] != '#' && memchr(text.ptr + at, '\n', text.len - at) &&
+           memchr(" \t\"'", text.ptr[at + 1], 4);
+}
+
 struct slice conf_take_line(struct slice *rest) {
     struct slice line = {rest->ptr, 0};
-    while (line.len < rest->len && line.ptr[line.len] != '\n' && line.ptr[line.len] != '\r')
+    while (line.len < rest->len && line.ptr[line.len] != '\n' &&
+           (line.ptr[line.len] != '\r' || is_stray_cr(*rest, line.len)))
         line.len++;
     *rest = (struct slice){line.ptr + line.len, rest->len - line.len};
     slice_take_prefix(rest, "\r");

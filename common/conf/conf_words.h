@@ -14,7 +14,8 @@ struct conf_line {
     char *bytes; /* owned */
 };
 
-/* Takes a line off *rest, without its line end, which is LF, CRLF or CR. */
+/* Takes a line off *rest, without its line end, which is LF, CRLF or CR. In a text with LF, a CR before
+ * a blank or a quote only ends a comment. */
 struct slice conf_take_line(struct slice *rest);
 bool conf_is_blank(struct slice text);
 

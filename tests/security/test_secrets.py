@@ -63,6 +63,12 @@ def test_a_password_after_a_comment_holds_with_any_line_end(sandbox, program, en
     assert accepts(node, OLD) and not accepts(node, None)
 
 
+def test_a_stray_cr_in_a_line_is_white_space(sandbox):
+    """A template leaves it there, if the password comes from a file with CRLF."""
+    server = sandbox.server("--aclfile", password_file(sandbox, "user default on >%s\r ~* +@all\n" % OLD))
+    assert not accepts(server, None) and server.client(password=OLD).set("key", 1)
+
+
 def test_an_acl_file_with_a_byte_order_mark_and_cr(sandbox):
     users = password_file(sandbox, "\ufeff# users\ruser app on >%s +ping\ruser default on >%s +@all\r" % (NEW, OLD))
     server = sandbox.server("--aclfile", users)
