@@ -32,11 +32,11 @@ static const char *const of_durability[] = {"append*", "*aof*",          "save",
 /* The server would look for these on this machine, even in a check. */
 static const char *const unchecked[] = {"dir",         "logfile",   "aclfile", "syslog-*",
                                         "unixsocket*", "replicaof", NULL};
-/* A trial with these would collide with the source, or be open to the network without the source's password.
- */
+/* A trial with these would collide with the source, be open to the network without the source's password, or
+ * never fail over. */
 static const char *const of_the_machine[] = {
-    "*port",     "*bind*",     "*file",      "*-dir",          "*filename", "*dirname", "tls-*",
-    "cluster-*", "*announce*", "sentinel-*", "protected-mode", "enable-*",  NULL};
+    "*port",     "*bind*",     "*file",      "*-dir",          "*filename", "*dirname",   "tls-*",
+    "cluster-*", "*announce*", "sentinel-*", "protected-mode", "enable-*",  "*-priority", NULL};
 
 struct comparison {
     struct assessment *a;

@@ -225,6 +225,11 @@ def test_every_changed_option_is_named_and_the_trial_gets_it(sandbox, redis8):
     assert report["memory_bytes"] == pytest.approx(target.info("memory")["used_memory"], rel=0.15)
 
 
+def test_the_trial_does_not_get_a_priority_that_prevents_failover(sandbox):
+    report = assess(sandbox, sandbox.server("--replica-priority", 0).address)
+    assert "priority" not in str(report.pop("next")) and "replica-priority" in str(report)
+
+
 def test_without_config_the_options_in_info_are_named(sandbox, redis8):
     source = sandbox.server("--rename-command", "CONFIG", "", "--appendonly", "yes", "--maxmemory", 50000000, "--maxmemory-policy",
                             "allkeys-lfu", program=redis8.server)
