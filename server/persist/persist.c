@@ -26,6 +26,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #define PUT_OFF_US             1000000    /* after a snapshot that was too slow */
 #define BUFFER_MAX_LEAST       (64 << 20) /* where snapshot-buffer-max is a share */
@@ -89,12 +90,20 @@ static void log_loaded(struct persist *p, const struct load_result *r) {
     log_notice(p->log, "DB loaded from disk: %.3f seconds", (double)r->took_us / 1e6);
 }
 
-char *persist_file_path(const struct persist *p) {
+static char *path_of(const struct persist *p, const char *name) {
     struct buf path = {0};
-    buf_printf(&path, "%s/%s", *p->folder, p->conf.dbfilename);
+    buf_printf(&path, "%s/%s", *p->folder, name);
     char *copy = mem_strdup(buf_cstr(&path));
     buf_deinit(&path);
     return copy;
+}
+
+char *persist_file_path(const struct persist *p) {
+    return path_of(p, p->conf.dbfilename);
+}
+
+static const char *name_to_load(const struct persist *p) {
+    return p->first_name ? p->first_name : p->conf.dbfilename;
 }
 
 bool persist_has_known_file(const struct persist *p) {
@@ -114,7 +123,7 @@ static void key_expired(void *owner, int db_index, struct slice key) {
 
 static void begin_load(struct persist *p, bool merge,
                        void (*done)(void *owner, const struct load_result *result)) {
-    char *path = persist_file_path(p);
+    char *path = path_of(p, name_to_load(p));
     struct load_conf conf = {.io = p->io,
                              .keyspace = p->keyspace,
                              .log = p->log,
@@ -134,7 +143,7 @@ static void loaded_or_failed(void *owner, const struct load_result *r) {
     p->load = NULL;
     p->loading = false;
     if (r->error) {
-        log_warning(p->log, "%s/%s: %s", *p->folder, p->conf.dbfilename, r->error);
+        log_warning(p->log, "%s/%s: %s", *p->folder, name_to_load(p), r->error);
         log_warning(p->log, "%s", load_advice(r->cause));
         log_warning(p->log, "Terminating server after rdb file reading failure.");
         log_warning(p->log, "Fatal error loading the DB: %s. Exiting.", r->error);
@@ -148,6 +157,7 @@ static void loaded_or_failed(void *owner, const struct load_result *r) {
 static void loaded_at_start(void *owner, const struct load_result *r) {
     struct persist *p = owner;
     loaded_or_failed(p, r);
+    conf_string_set(&p->first_name, NULL);
     if (!p->failed) p->started(p->owner);
 }
 
@@ -196,10 +206,7 @@ static bool claim_file(struct persist *p, struct buf *why) {
     struct io_lockfile next = {0};
     bool wanted = p->conf.save.count > 0;
     p->claim_later = wanted && p->snapshot_takes_lock && p->snapshot;
-    if (p->claim_later || (wanted && file_locks_holds(&p->lock, folder, name))) {
-        p->file_is_foreign = false;
-        return true;
-    }
+    if (p->claim_later || (wanted && file_locks_holds(&p->lock, folder, name))) return true;
     if (wanted && file_locks_holds(&p->leaving, folder, name)) {
         next = p->leaving;
         p->leaving = (struct io_lockfile){0};
@@ -211,7 +218,6 @@ static bool claim_file(struct persist *p, struct buf *why) {
     else
         io_lockfile_release(&p->lock);
     p->lock = next;
-    p->file_is_foreign = false;
     return true;
 }
 
@@ -219,9 +225,7 @@ bool persist_apply_files(void *persist, struct conf_error *err) {
     struct persist *p = persist;
     struct buf why = {0};
     if (p->io == NULL) return true;
-    bool was_foreign = p->file_is_foreign;
     bool ok = claim_file(p, &why) || conf_fail(err, "%s", buf_cstr(&why));
-    if (ok && was_foreign) p->stats.last_ok = true; /* or the save points would begin by refusing writes */
     buf_deinit(&why);
     return ok;
 }
@@ -244,24 +248,39 @@ static void claim_now(struct persist *p) {
 }
 
 /* A holder with this server's port is its predecessor, which is still stopping or runs in another container.
- * Serving beside that one would use outdated data and never save it. `why` ends with the holder. */
+ * Serving beside that one would use outdated data. `why` ends with the holder. */
 static bool replaces_holder(const struct persist *p, struct buf *why) {
     char port[32];
     snprintf(port, sizeof(port), ", port %d)", p->port);
     return p->port != 0 && strstr(buf_cstr(why), port) != NULL;
 }
 
+/* A second server in a folder has a snapshot of its own. It keeps to that file whichever server starts first,
+ * and starts from the first server's snapshot until it has saved. */
 static bool claim_at_start(struct persist *p) {
-    struct buf why = {0};
+    struct buf why = {0}, own = {0};
+    struct io_file_id file;
     file_locks_init(&p->locks, p->io, p->log, p->port);
-    bool ok = claim_file(p, &why);
-    if (!ok && p->may_be_second && !replaces_holder(p, &why)) {
-        ok = p->file_is_foreign = true;
-        p->stats.last_ok = false;
+    buf_printf(&own, "second-%s%d-%s", p->port ? "" : "pid-", p->port ? p->port : getpid(),
+               p->conf.dbfilename);
+    char *own_path = path_of(p, buf_cstr(&own));
+    bool has_own = p->may_be_second && io_disk_identify(p->io, own_path, &file) == 0;
+    bool ok = !has_own && claim_file(p, &why);
+    p->is_second = !ok && p->may_be_second && !replaces_holder(p, &why);
+    if (p->is_second) {
+        log_warning(p->log,
+                    "This server saves to %s, because %s. Give it a `dir` or a `dbfilename` of its own.",
+                    own_path, has_own ? "it has been the second server in this folder" : buf_cstr(&why));
+        if (!has_own) conf_string_set(&p->first_name, p->conf.dbfilename);
+        conf_string_set(&p->conf.dbfilename, buf_cstr(&own));
+        buf_clear(&why);
+        ok = claim_file(p, &why);
     }
-    if (why.len)
-        log_warning(p->log, "%s: %s. Give this one a `dir` or a `dbfilename` of its own.",
-                    ok ? "This server will NOT SAVE its data" : "Fatal error", buf_cstr(&why));
+    if (!ok)
+        log_warning(p->log, "Fatal error: %s. Give this one a `dir` or a `dbfilename` of its own.",
+                    buf_cstr(&why));
+    mem_free(own_path);
+    buf_deinit(&own);
     buf_deinit(&why);
     return ok;
 }
@@ -305,7 +324,7 @@ static void task_done(void *owner, const char *error) {
     p->too_slow = false;
     p->snapshot = NULL;
     io_lockfile_release(&p->leaving);
-    if (p->claim_later || (p->file_is_foreign && error == NULL)) claim_now(p);
+    if (p->claim_later) claim_now(p);
     if (error && may_pass && task != PERSIST_NOTHING && !p->flushed && !p->cancelled) {
         put_off(p, error);
         return;
@@ -440,9 +459,9 @@ static void prepare_turn(void *self, struct loop *loop) {
  * client waits until the file is empty, too. */
 static bool on_flushed(void *owner, struct call *call) {
     struct persist *p = owner;
-    if (p->loading || (persist_has_save_points(p) && exec_halt_wait(call))) return false;
+    if (p->loading || (p->conf.save.count && exec_halt_wait(call))) return false;
     p->flushed = p->snapshot;
-    if (!persist_has_save_points(p)) return false;
+    if (p->conf.save.count == 0) return false;
     p->emptied = true;
     if (p->wanted == PERSIST_NOTHING) p->wanted = PERSIST_EMPTIED;
     if (call->flags & (CALL_IN_EXEC | CALL_REPLAYED)) return false;
@@ -466,7 +485,7 @@ static bool needs_ticks(void *self) {
 }
 
 void persist_save_soon(struct persist *p) {
-    if (persist_has_save_points(p) && p->wanted == PERSIST_NOTHING) p->wanted = PERSIST_BGSAVE;
+    if (p->conf.save.count > 0 && p->wanted == PERSIST_NOTHING) p->wanted = PERSIST_BGSAVE;
 }
 
 void persist_save_after(struct persist *p, uint64_t begun) {
@@ -476,7 +495,7 @@ void persist_save_after(struct persist *p, uint64_t begun) {
 
 void persist_data_replaced(struct persist *p, bool saves) {
     p->synced.snapshot = p->begun + 1;
-    p->synced.awaits_save = saves && persist_has_save_points(p);
+    p->synced.awaits_save = saves && p->conf.save.count > 0;
     if (!p->synced.awaits_save) return;
     persist_save_soon(p);
     if (can_begin(p)) begin_task(p);
@@ -553,7 +572,7 @@ static struct exec_verdict check_loading(void *owner, struct call *call) {
 
 static bool is_failing(void *owner) {
     const struct persist *p = owner;
-    return !p->stats.last_ok && p->conf.stop_writes_on_error && persist_has_save_points(p);
+    return !p->stats.last_ok && p->conf.stop_writes_on_error && p->conf.save.count > 0;
 }
 
 static struct exec_verdict check_failing(void *owner, struct call *call) {
@@ -594,9 +613,9 @@ bool persist_start(struct persist *p, struct exec *exec) {
     p->keyspace->flushed_owner = p;
     backpressure_init(&p->backpressure, p->io);
     if (!claim_at_start(p)) return false;
-    if (persist_has_save_points(p)) received_file_remove_stale(p->io, *p->folder, p->conf.dbfilename);
+    if (p->conf.save.count) received_file_remove_stale(p->io, *p->folder, p->conf.dbfilename);
     snapshot_file_remove_leftovers(p->io, p->log, *p->folder, p->conf.dbfilename);
-    char *path = persist_file_path(p);
+    char *path = path_of(p, name_to_load(p));
     int error = file_head_read(p->io, path, &p->found);
     bool ok =
         error == 0 || error == -ENOENT || p->found.file.number; /* loading tells why it cannot be read */
@@ -607,18 +626,17 @@ bool persist_start(struct persist *p, struct exec *exec) {
 
 static void begin_empty(struct persist *p) {
     stray_files_log(p->io, p->log, *p->folder);
+    conf_string_set(&p->first_name, NULL);
     p->started(p->owner);
 }
 
-/* A second server's data gets an origin of its own. So a SAVE after the first server has ended keeps that
- * server's snapshot under another name. */
 void persist_load(struct persist *p) {
-    p->origin = p->file_is_foreign ? (struct origin){0} : p->found.origin;
+    p->origin = p->first_name ? (struct origin){0} : p->found.origin;
     p->origin_is_loaded = p->origin.id[0];
     if (!p->origin_is_loaded) origin_generate(&p->origin, &p->keyspace->rng);
     if (p->origin.era < p->least_era) p->origin.era = p->least_era;
     p->origin.journaled = false;
-    if (!p->file_is_foreign) p->known = p->found.file;
+    if (p->first_name == NULL) p->known = p->found.file;
     if (p->found.file.number)
         begin_load(p, false, loaded_at_start);
     else
@@ -641,11 +659,12 @@ void persist_deinit(struct persist *p) {
     backpressure_deinit(&p->backpressure);
     persist_let_go(p);
     file_locks_deinit(&p->locks);
+    mem_free(p->first_name);
     libraries_clear(&p->functions);
 }
 
 bool persist_saves_at_shutdown(const struct persist *p) {
-    return persist_has_save_points(p) && !p->loading && !p->data_dropped;
+    return p->conf.save.count > 0 && !p->loading && !p->data_dropped;
 }
 
 void persist_save_for_shutdown(struct persist *p, struct call *call) {

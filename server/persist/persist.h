@@ -97,12 +97,12 @@ struct persist {
     bool snapshot_takes_lock;   /* the snapshot under way does: there were no save points */
     bool claim_later;           /* there are now */
     struct io_lockfile leaving; /* of one under way, whose name is not the configured one any more */
-    /* A second server in a folder starts although the first has locked the snapshot. */
-    bool may_be_second;    /* set before persist_start */
-    bool file_is_foreign;  /* the save points are suspended, until an operator saves or changes the options */
-    struct origin origin;  /* of what is in memory */
-    bool origin_is_loaded; /* it comes from a file */
-    uint64_t least_era;    /* of it, if the snapshot is loaded at the start */
+    bool may_be_second;         /* in its folder, with a snapshot of another name; set before persist_start */
+    bool is_second;
+    char *first_name; /* owned; the first server's snapshot while a second one starts from it, else NULL */
+    struct origin origin;    /* of what is in memory */
+    bool origin_is_loaded;   /* it comes from a file */
+    uint64_t least_era;      /* of it, if the snapshot is loaded at the start */
     struct file_head found;  /* the snapshot that the start found; not plain: there is none */
     struct io_file_id known; /* the snapshot that was loaded or written last: the next one may replace it */
 
@@ -159,10 +159,6 @@ struct persist {
     void (*reclaim)(void *reclaimer, struct call *call); /* runs BGSAVE RECLAIM */
     void *reclaimer;
 };
-
-static inline bool persist_has_save_points(const struct persist *p) {
-    return p->conf.save.count > 0 && !p->file_is_foreign;
-}
 
 /* Declares the options, before loading. `p` is borrowed, zero-initialised, and outlives the conf. */
 void persist_register_options(void *self, struct conf *conf);

@@ -56,7 +56,7 @@ static bool is_skipped(struct persist *p, long long seconds) {
 
 bool save_points_are_due(struct persist *p) {
     int64_t now_us = io_now_us(p->io);
-    for (int i = 0; persist_has_save_points(p) && i < p->conf.save.count; i++) {
+    for (int i = 0; i < p->conf.save.count; i++) {
         const struct conf_save_point *point = &p->conf.save.points[i];
         if ((int64_t)p->keyspace->dirty < point->changes) continue;
         if (now_us - p->stats.last_save_us <= (int64_t)point->seconds * 1000000) continue;

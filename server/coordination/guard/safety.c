@@ -150,7 +150,7 @@ bool safety_is_reached(const struct guard *g, struct write_point point, enum saf
     case SAFE_IN_JOURNAL: return journal == NULL || journal_safe(journal) >= point.journal_position;
     case SAFE_FROM_RESTART:
         if (journal) return journal->synced >= point.journal_position && g->parts.aof->published;
-        return !persist_has_save_points(g->parts.persist) || g->parts.persist->saved > point.snapshots;
+        return g->parts.persist->conf.save.count == 0 || g->parts.persist->saved > point.snapshots;
     case SAFE_ON_REPLICAS: return required_offset(g) >= point.stream_offset;
     case SAFE_FROM_FAILOVER:
         return required_offset(g) >= point.stream_offset &&
@@ -188,7 +188,7 @@ bool safety_ask(const struct guard *g, struct write_point point, enum safety_lev
 /* --- what is behind --- */
 
 static bool relies_on_snapshots(const struct guard *g) {
-    return journal_of(g) == NULL && persist_has_save_points(g->parts.persist);
+    return journal_of(g) == NULL && g->parts.persist->conf.save.count;
 }
 
 bool safety_damage_prevents_snapshot(const struct guard *g) {

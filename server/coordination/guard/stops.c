@@ -12,7 +12,7 @@
 #define ANNOUNCE_US 20000 /* for the last message to leave before its connection is closed */
 
 bool guard_persists(const struct guard *g) {
-    return g->parts.aof->conf.appendonly || persist_has_save_points(g->parts.persist);
+    return g->parts.aof->conf.appendonly || g->parts.persist->conf.save.count > 0;
 }
 
 static bool is_current(const struct guard *g) {

@@ -187,7 +187,7 @@ static bool can_continue_files(const struct migration_parts *parts) {
     const struct persist *p = parts->persist;
     const struct guard_store *store = &parts->guard->store;
     bool has_manual_snapshot = p->known.number && store->next.files != FILES_OUTDATED;
-    return parts->aof->state == AOF_OFF && (persist_has_save_points(p) || has_manual_snapshot) &&
+    return parts->aof->state == AOF_OFF && (p->conf.save.count > 0 || has_manual_snapshot) &&
            store->chosen[0] == GUARD_FILE_PLAIN && store->chosen[1] != GUARD_FILE_NUMBERED &&
            (p->known.number == 0 || p->origin_is_loaded || p->saved);
 }

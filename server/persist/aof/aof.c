@@ -709,7 +709,7 @@ static bool has_grown(const struct aof *a) {
 bool aof_or_snapshot_exists(const struct aof *a) {
     const struct persist *p = a->parts.persist;
     if (a->conf.appendonly) return a->published;
-    return persist_has_save_points(p) && p->known.number != 0;
+    return p->conf.save.count > 0 && p->known.number != 0;
 }
 
 bool aof_has_all_writes(const struct aof *a) {

@@ -229,7 +229,7 @@ static void install_done(struct io_job *job) {
 
 enum aof_load_state aof_preload_install(struct aof *a) {
     struct aof_preload *p = a->preload;
-    bool persists = a->conf.appendonly || persist_has_save_points(a->parts.persist);
+    bool persists = a->conf.appendonly || a->parts.persist->conf.save.count;
     if (!p->has_begun && write_note(a) < 0 && persists) return AOF_LOAD_FAILED;
     if (!a->conf.appendonly) return AOF_LOAD_DONE;
     if (!p->has_begun) {

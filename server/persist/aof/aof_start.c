@@ -339,7 +339,7 @@ static bool start_with_files(struct aof *a) {
 static bool start_without_files(struct aof *a) {
     struct persist *p = a->parts.persist;
     a->was_found = manifest_has_files(a);
-    a->strange = a->was_found && p->file_is_foreign; /* the folder's first server may be appending */
+    a->strange = a->was_found && p->is_second; /* the folder's first server may be appending */
     if (!a->was_found || a->strange) return true;
     struct aof_summary files = summarize_files(a);
     bool same = origin_same(&files.origin, &p->found.origin), later = files_are_later(&files, &p->found);

@@ -37,7 +37,7 @@ static void begin_save(struct reclaim *r) {
 
 static void follow_save(struct reclaim *r) {
     struct persist *p = r->aof->parts.persist;
-    if (p->stats.saves != r->successes || !persist_has_save_points(p))
+    if (p->stats.saves != r->successes || p->conf.save.count == 0)
         end(r, "ok");
     else if (p->stats.failures != r->failures)
         end(r, r->aof->state == AOF_ON ? "snapshot-failed" : "failed");
@@ -124,7 +124,7 @@ static void begin_deleting(struct reclaim *r) {
     } else if (appends && !rest_journal(r)) {
         return;
     }
-    bool is_replaced = appends ? r->is_forced || a->published : r->is_forced && persist_has_save_points(p);
+    bool is_replaced = appends ? r->is_forced || a->published : r->is_forced && p->conf.save.count;
     if (is_replaced && persist_has_known_file(p)) give_up_file(r, persist_file_path(p));
     r->stage = RECLAIM_DELETES;
     io_job_submit(a->parts.io, &r->job, IO_LANE_DISK, delete_files, on_deleted);

@@ -205,7 +205,7 @@ static void ask_for_values(const struct disk_owner *o, struct space_probe *p) {
 static void probe_if_due(void *self, struct loop *loop) {
     struct space_watch *w = self;
     const struct aof *a = w->aof;
-    struct space_options o = {.saves = persist_has_save_points(a->parts.persist),
+    struct space_options o = {.saves = a->parts.persist->conf.save.count > 0,
                               .appends = a->conf.appendonly,
                               .rewrite_percentage = (unsigned)a->conf.rewrite_percentage,
                               .rewrite_min_size = a->conf.rewrite_min_size};

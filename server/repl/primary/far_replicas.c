@@ -104,7 +104,7 @@ static void send_spooled(void *output, struct slice bytes) {
  * a rewrite. The data's size in memory is the estimate for each. */
 static void begin_spool_if_needed(const struct far_replicas *f, struct replica *replica) {
     const struct persist *p = f->persist;
-    bool may_use_disk = (persist_has_save_points(p) || *f->appendonly) && !f->spool_was_unreadable;
+    bool may_use_disk = (p->conf.save.count > 0 || *f->appendonly) && !f->spool_was_unreadable;
     if (!may_use_disk || replica->far->spool || !is_connection_full(f, replica)) return;
     int64_t data_bytes =
         p->keyspace->account->used + (int64_t)budget_facts(p->keyspace->budget).cold + SPOOL_MARGIN;

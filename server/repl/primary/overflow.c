@@ -23,7 +23,7 @@ struct file_queue *overflow_create_queue(struct overflow *o, void (*take)(void *
     struct persist *p = o->persist;
     struct memory_facts facts = budget_facts(p->keyspace->budget);
     int64_t data_bytes = (int64_t)(facts.used + facts.cold);
-    int copies = persist_has_save_points(p) + *o->appendonly;
+    int copies = (p->conf.save.count > 0) + *o->appendonly;
     struct file_queue_conf conf = {.io = p->io,
                                    .log = p->log,
                                    .pool = o->pool,

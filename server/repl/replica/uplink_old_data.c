@@ -111,8 +111,7 @@ static enum old_data next_state(const struct uplink *u) {
 /* The spool leaves room for the files of persistence, and for values that go to disk. */
 static void spool_snapshot(struct uplink *u) {
     const struct uplink_parts *parts = &u->parts;
-    bool needs_disk =
-        parts->aof->conf.appendonly || persist_has_save_points(parts->persist) || parts->keyspace->disk;
+    bool needs_disk = parts->aof->conf.appendonly || parts->persist->conf.save.count || parts->keyspace->disk;
     log_warning(parts->log,
                 "The master's data (%llu MB) does not fit into %s beside what is served (%llu MB). It waits "
                 "in a temporary file until all of it has arrived",

@@ -14,7 +14,7 @@ struct received_file *uplink_begin_file(struct uplink *u) {
     struct persist *p = u->parts.persist;
     const struct aof *a = u->parts.aof;
     bool aof_base = a->conf.appendonly;
-    bool is_wanted = aof_base ? a->conf.use_rdb_preamble : persist_has_save_points(p);
+    bool is_wanted = aof_base ? a->conf.use_rdb_preamble : p->conf.save.count > 0;
     if (!is_wanted || u->merge || p->synced.file.state != RECEIVED_NONE) return NULL;
     struct received_conf conf = {.io = p->io,
                                  .log = p->log,
@@ -48,14 +48,13 @@ bool uplink_sync_is_stored(const struct uplink *u) {
     if (p->synced.snapshot == 0) return true; /* there was no sync */
     bool is_saved = p->saved >= p->synced.snapshot;
     if (a->conf.appendonly) return a->new_base == BASE_NOT_OWED && (a->published || is_saved);
-    return !persist_has_save_points(p) || is_saved;
+    return p->conf.save.count == 0 || is_saved;
 }
 
 bool uplink_is_storing(const struct uplink *u) {
     const struct persist *p = u->parts.persist;
     const struct aof *a = u->parts.aof;
-    return a->conf.appendonly ? a->new_base == BASE_OWED
-                              : p->synced.awaits_save && persist_has_save_points(p);
+    return a->conf.appendonly ? a->new_base == BASE_OWED : p->synced.awaits_save && p->conf.save.count > 0;
 }
 
 /* A stalled file is given up before the link's timeout, which would blame the primary. */

@@ -32,55 +32,33 @@ tags {external:skip torc} {
         assert_equal {{} {}} [list [locks_in $folder] [locks_in $folder/appendonlydir]]
     } {} {}
 
-    test "A second server without an append-only file serves, and leaves the first one's snapshot alone" {
-        set folder [tmpdir ownership]
-        start_server [list overrides [list dir $folder save "100000 1"]] {
-            r set owner first
-            r save
-            set snapshot [server::read_whole $folder/dump.rdb]
-            start_server [list overrides [list dir $folder save "1 1"]] {
-                verify_log_message 0 "*will NOT SAVE*belongs to another server (pid [srv -1 pid] *" 0
-                assert_equal {first err} [list [r get owner] [s rdb_last_bgsave_status]]
-                assert_error ERR {r save}
-                assert_error {*belongs to another server*} {r config set save "1 2"}
-                r flushall
-                r set owner second
-                assert_equal {save {1 1}} [r config get save]
-                r replicaof [srv -1 host] [srv -1 port]
-                wait_for_sync r
-                assert_equal first [r get owner]
-                r replicaof no one
-                r set owner second
-                restart_server 0 true false
-                wait_done_loading r
-                assert_equal first [r get owner]
-                r config set dbfilename other.rdb
-                r set owner second
-                wait_for_condition 500 10 { [file exists $folder/other.rdb] } else { fail "the save point has not saved" }
-            }
-            assert_equal $snapshot [server::read_whole $folder/dump.rdb]
-        }
-    } {} {}
-
-    test "A second server that outlives the first takes the file only on request, and keeps the first one's snapshot" {
+    test "A second server without an append-only file saves to its own snapshot, also after the first has ended" {
         set folder [tmpdir ownership]
         start_server [list overrides [list dir $folder save "100000 1"]] {
             r set owner first
             r save
             server_may_die
+            set snapshot [server::read_whole $folder/dump.rdb]
             start_server [list overrides [list dir $folder save "100000 1"]] {
-                catch {r -1 shutdown}
-                process::wait_gone [srv -1 pid] 10000
-                set snapshot [server::read_whole $folder/dump.rdb]
+                set own second-[srv port]-dump.rdb
+                verify_log_message 0 "*saves to */$own, because*belongs to another server (pid [srv -1 pid] *" 0
+                assert_equal [list first [list dbfilename $own]] [list [r get owner] [r config get dbfilename]]
                 r flushall
-                assert_equal $snapshot [server::read_whole $folder/dump.rdb]
                 r save
-                assert_equal $snapshot [server::read_whole [glob $folder/dump.rdb.old-*]]
-                r set owner second
-                restart_server 0 true false
-                wait_done_loading r
-                assert_equal second [r get owner]
+                r replicaof [srv -1 host] [srv -1 port]
+                wait_for_sync r
+                r replicaof no one
+                foreach owner {"beside the first" alone} {
+                    r set owner $owner
+                    restart_server 0 true false
+                    wait_done_loading r
+                    assert_equal $owner [r get owner]
+                    catch {r -1 shutdown nosave}
+                    process::wait_gone [srv -1 pid] 10000
+                }
             }
+            assert_equal $snapshot [server::read_whole $folder/dump.rdb]
+            assert_equal [list dump.rdb $own] [lsort [glob -tails -directory $folder *.rdb*]]
         }
     } {} {}
 
