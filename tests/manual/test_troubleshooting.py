@@ -38,7 +38,7 @@ def test_failed_starts_are_explained(sandbox):
     running = sandbox.server("--save", "3600 1")
     (sandbox.folder / "cut.rdb").write_bytes(b"REDIS0010\xfe")
     for program, *options in (["server", "--maxmemroy", "1"], ["server", "--loadmodule", "json.so"], ["server", "--port", running.port],
-                              ["server", "--dir", running.folder], ["server", "--dbfilename", "cut.rdb"], ["proxy"],
+                              ["server", "--dir", running.folder, "--appendonly", "yes"], ["server", "--dbfilename", "cut.rdb"], ["proxy"],
                               ["sentinel", "--logfile", "missing/log"],
                               ["sentinel", "--sentinel", "monitor", "a", "localhost", running.port, 1]):
         command = [sandbox.program("torc-" + program), "--bind", "127.0.0.1", "--port", sandbox.port(), *options]

@@ -137,7 +137,7 @@ def test_payload_without_a_checksum_is_taken_from_a_client_and_from_the_primary(
     connection = primary.connect()
     connection.run("RPUSH", "list", "a")
     payload = connection.run("DUMP", "list")[:-8] + bytes(8)
-    assert connection.run("RESTORE", "of-client", 0, payload) == "OK"
+    assert connection.run("RESTORE", "of-client", 0, payload) == b"OK"
     connection.run("DEBUG", "REPLICATE", "RESTORE", "copy", 0, payload)
     wait_until(lambda: replica.run("LRANGE", "copy", 0, -1) == ["a"], "the replica has the key")
     assert replica.run("LRANGE", "of-client", 0, -1) == ["a"]
