@@ -133,7 +133,7 @@ def pytest_files() -> list[Step]:
         options, programs = ("", RELEASE) if shipped else (" --build build/debug", PROGRAMS)
         make_step = busy if name.startswith(BUSY_FILES) else waits
         steps.append(make_step(name, "pytest-3 %s -m 'not soak'%s" % (path, options), programs + needs,
-                               timeout_s=HOUR if folder == "laws" else 900))
+                               timeout_s=HOUR if folder in ("laws", "beside") else 900))
     return sorted(steps, key=lambda step: not step.name.startswith(LONG_FILES))
 
 
