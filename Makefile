@@ -69,11 +69,10 @@ CFLAGS_warm := -O2 -flto=auto $(TUNING)
 CFLAGS_cold := -O1
 CFLAGS_release = $(CFLAGS_$(LEVEL)) -fPIE -fno-plt -pipe
 LDFLAGS_release := $(CFLAGS_hot) -rdynamic
-WARM := common/acl common/moves common/search common/timeseries ctl/transfer utils \
-	$(addprefix proxy/,clients/blocking clients/tracking commands/local commands/search commands/snapshot regional topology users) \
+WARM := common/acl common/moves common/search ctl/transfer utils \
+	$(addprefix proxy/,clients/blocking clients/tracking commands/local commands/search commands/snapshot regional) \
 	$(addprefix server/,cluster keyspace/background keyspace/disk observe persist repl script search) \
-	$(addprefix server/coordination/,fresh guard migration settlement transaction transfer) \
-	$(addprefix server/types/,array bloom cms cuckoo json pathhash stream suggestions tdigest timeseries topk vectorset)
+	$(addprefix server/coordination/,fresh guard migration settlement transaction transfer)
 COLD := ctl sentinel proxy/commands/stats \
 	$(addprefix common/,backup conf connection failover health http record service shared sites view) \
 	$(addprefix server/,acl/commands coordination/shared observe/debug observe/info)
