@@ -106,7 +106,7 @@ def test_a_server_that_blocks_on_its_disk_is_replaced(sandbox, disks):
     disk = disks.mount(old.folder, 128)
     (old.folder / "users.acl").touch()
     old.options += ["--aclfile", old.folder / "users.acl"]
-    deployment.start()
+    deployment.start().set_acks(1)  # or a failover may lose the last write
     with Counters(deployment) as counters:
         disk.hang()
         old.connect().send("ACL", "SAVE")

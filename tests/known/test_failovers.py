@@ -93,7 +93,7 @@ def test_a_promoted_replica_that_has_missed_a_move_drops_its_keys(sandbox):
     for replica in second, absent:
         wait_until_caught_up(first, replica)
     deployment.set_down_after(1000, "two")
-    absent.run("CONFIG", "SET", "masteruser", "unknown", "masterauth", "wrong")
+    absent.run("CONFIG", "SET", "replica-priority", 0, "masteruser", "unknown", "masterauth", "wrong")
     absent.run("CLIENT", "KILL", "TYPE", "master")
     second.run("CLIENT", "PAUSE", 60000, "WRITE")
     start_move(deployment, "one", str(slot_of(TWO)))
@@ -102,6 +102,7 @@ def test_a_promoted_replica_that_has_missed_a_move_drops_its_keys(sandbox):
     second.run("CLIENT", "UNPAUSE")
     deployment.wait_for_failover(first)
     wait_for_plan(deployment)
+    absent.run("CONFIG", "SET", "replica-priority", 100)  # it must not win the first election
     start_move(deployment, "one", str(slot_of(TWO) + 1))  # the record knows only the latest move
     wait_for_plan(deployment)
     second.kill()
