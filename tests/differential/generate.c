@@ -421,6 +421,10 @@ static void script_field_times(struct generator *g, unsigned session, const stru
 static void tame_key_counts(struct args *a) {
     const struct command_spec *spec = command_lookup(a->argv[0].ptr, a->argv[0].len);
     if (a->argc == 2 && slice_is(a->argv[0], "pfmerge")) a->argv[a->argc++] = a->argv[1];
+    /* Redis does not look for STREAMS where GROUP belongs. Torc does, so that no key escapes access control.
+     */
+    for (int i = 1; spec && spec->id == CMD_XREADGROUP && i < 4 && i < a->argc; i++)
+        if (slice_is(a->argv[i], "streams")) a->argv[i] = SLICE("x");
     for (int i = 0; spec && i < spec->key_spec_count; i++) {
         const struct command_key_spec *key = &spec->key_specs[i];
         int at = key->at + key->count_at;
