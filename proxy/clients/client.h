@@ -192,9 +192,9 @@ struct client {
     struct request *first, *last;
     unsigned queued;
     size_t queued_bytes; /* sum of the costs of the queued requests */
-    /* With CLIENT_DETOURS: the oldest request of the detour, and the struct retry that wait for their turn.
-     */
-    uint64_t detour_serial;
+    /* With CLIENT_DETOURS: the oldest request of the detour, the newest one that may be resent on its side
+     * connection, and the struct retry that wait for their turn. */
+    uint64_t detour_serial, turn_serial;
     struct link detoured;
     struct {
         uint32_t choice;

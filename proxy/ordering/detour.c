@@ -17,11 +17,17 @@ void detour_begin(const struct request *whole) {
     if (c == NULL) return;
     if (!(c->flags & CLIENT_DETOURS)) {
         c->flags |= CLIENT_DETOURS;
-        c->detour_serial = UINT64_MAX;
+        c->detour_serial = c->turn_serial = UINT64_MAX;
         c->thread->stats.detours++;
         list_init(&c->detoured);
     }
     if (whole->serial < c->detour_serial) c->detour_serial = whole->serial;
+}
+
+void detour_begin_anew(const struct request *whole) {
+    struct client *c = whole->client;
+    detour_begin(whole);
+    if (c && whole->serial <= c->turn_serial) c->turn_serial = whole->serial - 1;
 }
 
 void detour_begin_if_spanning(const struct request *whole) {
@@ -30,7 +36,8 @@ void detour_begin_if_spanning(const struct request *whole) {
 
 bool detour_applies(const struct request *whole, uint64_t conns_id) {
     const struct client *c = whole->client;
-    return c && c->flags & CLIENT_DETOURS && whole->serial >= c->detour_serial && !conns_are_side(conns_id);
+    if (c == NULL || !(c->flags & CLIENT_DETOURS)) return false;
+    return conns_are_side(conns_id) ? whole->serial > c->turn_serial : whole->serial >= c->detour_serial;
 }
 
 static struct retry *wait_at(struct link *at) {
@@ -91,6 +98,7 @@ void detour_go_on(struct client *c) {
             list_remove(next);
             list_append(&due, next);
         }
+        if (whole->serial > c->turn_serial) c->turn_serial = whole->serial;
         if (!needs_to_be_alone(whole)) continue;
         whole->flags |= REQUEST_RUNS_ALONE;
         break;

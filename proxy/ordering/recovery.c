@@ -229,7 +229,7 @@ void recovery_begin(struct backend *b, const struct recovery *recovery) {
         list_append(&b->doubts, &q->doubt);
     }
     buf_clear(&r->reply);
-    if (!(recovery->whole->flags & REQUEST_RUNS_ALONE)) detour_begin(recovery->whole);
+    if (!(recovery->whole->flags & REQUEST_RUNS_ALONE)) detour_begin_anew(recovery->whole);
     retry_after(q->thread, &q->retry, 0, ask);
 }
 

@@ -162,6 +162,21 @@ def test_requests_that_have_not_run_are_resent(sandbox):
     assert proxy.info("stats")["proxy_writes_resent"] >= 3
 
 
+def test_a_pipeline_that_is_lost_on_a_side_connection_keeps_its_order(sandbox):
+    """The read needs no inquiry, so it is ready to be resent before the write."""
+    deployment = start(sandbox, {"a": 1})
+    primary, client = deployment.primary("a"), deployment.proxy.connect()
+    client.run("SET", "count", 0)
+    primary.run("CLIENT", "PAUSE", 60000, "WRITE")
+    client.socket.sendall(encode(["INCR", "count"]) + encode(["GET", "count"]))
+    wait_until(lambda: deployment.proxy.info("stats")["proxy_detours"] == 1, "the pipeline has left the shared connection")
+    wait_until(lambda: any("b" in peer["flags"] for peer in primary.client().client_list()), "it waits on a side connection")
+    primary.run("CLIENT", "KILL", "LIB-NAME", "torc-proxy")
+    wait_until(lambda: deployment.proxy.info("stats")["proxy_writes_resent"] == 1, "the write is resent")
+    primary.run("CLIENT", "UNPAUSE")
+    assert [client.read(), client.read()] == [1, b"1"]
+
+
 def test_the_job_of_a_worker_that_has_left_is_put_back(sandbox):
     """A timeout ends the hold on the reply, and the inquiry waits for the replicas in turn."""
     deployment = start(sandbox)
