@@ -372,10 +372,7 @@ bool redirect_refused(struct backend *b, struct request *r) {
         if (io_now_us(t->io) - r->sent_us > SETTLED_US && request_has_error(r, ERROR_MOVED))
             request_forget_name(r);
     }
-    if (request_has_error(r, ERROR_READONLY) || request_has_error(r, ERROR_DEMOTED))
-        return waits_for_primary(b, r); /* the server was just demoted */
-    if (b->upstream->demoted_us && request_has_error(r, ERROR_LOADING)) return waits_for_primary(b, r);
-    if (lacks_record(s, &r->reply)) return waits_for_primary(b, r);
+    if (backend_refused_as_replica(b, r) || lacks_record(s, &r->reply)) return waits_for_primary(b, r);
     if (request_has_error(r, ERROR_UNCONFIRMED)) return recovers(b, r);
     if (request_has_error(r, ERROR_LOCKED)) return waits_for_lock(b, r);
     if (s->map->is_pool) return false; /* in a pool only the ring places keys */

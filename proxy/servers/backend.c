@@ -192,6 +192,12 @@ bool backend_is_fresh_read(const struct request *r) {
     return unlikely(r->position_wait != NULL) && r->position_wait->at_replica;
 }
 
+bool backend_refused_as_replica(const struct backend *b, const struct request *r) {
+    struct slice cause = error_cause((struct slice){r->reply.ptr + 1, r->reply.len - 1});
+    return error_is(cause, ERROR_READONLY) || error_is(cause, ERROR_DEMOTED) ||
+           (b->upstream->demoted_us && error_is(cause, ERROR_LOADING));
+}
+
 static void mark_cursor(struct backend *b, struct request *r) {
     struct buf text = {0};
     backend_read_back(b, r, &text);

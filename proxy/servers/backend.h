@@ -167,6 +167,9 @@ void backend_send(struct backend *b, struct request *r, const char *text, size_t
 void backend_send_words(struct backend *b, struct request *r, const struct slice *words, int count);
 /* Resends `r` on `to`, copying its bytes from the outlet of `from`. */
 void backend_send_on(struct backend *to, struct backend *from, struct request *r);
+/* For request_ops.refused: whether the error is that of a former primary, so that its successor can run `r`.
+ */
+bool backend_refused_as_replica(const struct backend *b, const struct request *r);
 /* Resends on `b` requests that its server has skipped. They are linked by `behind`, in their former order. */
 void backend_repeat(struct backend *b, struct request *skipped);
 /* Appends the bytes of `r` to `text`. */

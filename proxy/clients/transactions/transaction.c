@@ -359,7 +359,7 @@ static bool part_lost(struct backend *b, struct request *r) {
 static bool part_refused(struct backend *b, struct request *r) {
     struct transaction *t = r->owner;
     if (request_has_error(r, ERROR_UNCONFIRMED)) return part_lost(b, r);
-    if (exec_errors_has(&r->reply, ERROR_READONLY) && may_wait(t)) { /* it was primary a moment ago */
+    if (backend_refused_as_replica(b, r) && may_wait(t)) {
         t->at[0] = '\0';
         t->moved = true;
         return false;

@@ -110,8 +110,7 @@ static bool take(struct backend *b, struct request *part, bool may_have_run) {
 
 bool shard_wait_refused(struct backend *b, struct request *part) {
     if (request_has_error(part, ERROR_UNCONFIRMED)) return take(b, part, true);
-    return (request_has_error(part, ERROR_READONLY) || request_has_error(part, ERROR_DEMOTED)) &&
-           take(b, part, false);
+    return backend_refused_as_replica(b, part) && take(b, part, false);
 }
 
 bool shard_wait_lost(struct backend *b, struct request *part) {
