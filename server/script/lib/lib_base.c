@@ -82,14 +82,11 @@ static int base_next(lua_State *L) {
     return traversal_lua_next(L);
 }
 
-/* Upvalues: LuaJIT's `next`, with which loops over arrays are fastest, and ours. */
+/* Upvalue: LuaJIT's `next`, with which loops over arrays are fastest. */
 static int base_pairs(lua_State *L) {
     luaL_checktype(L, 1, LUA_TTABLE);
-    if (vm_is_array(L, 1)) {
+    if (vm_is_array(L, 1) || !(small_table_push_iterator(L) || traversal_push_iterator(L)))
         lua_pushvalue(L, lua_upvalueindex(1));
-    } else if (!small_table_push_iterator(L)) {
-        lua_pushvalue(L, lua_upvalueindex(traversal_prepare(L, 1) ? 2 : 1));
-    }
     lua_pushvalue(L, 1);
     lua_pushnil(L);
     return 3;
@@ -248,7 +245,6 @@ void lib_base_open(lua_State *L) {
     lua_setfield(L, -2, "getmetatable");
     small_table_check_layout(L);
     lua_getfield(L, LUA_GLOBALSINDEX, "next");
-    lua_getfield(L, -2, "next");
-    lua_pushcclosure(L, base_pairs, 2);
+    lua_pushcclosure(L, base_pairs, 1);
     lua_setfield(L, -2, "pairs");
 }

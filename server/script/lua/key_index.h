@@ -24,11 +24,16 @@ struct key_node {
     uint32_t next;     /* the next higher key */
 };
 
+/* Where a traversal stands. */
+struct key_cursor {
+    uint32_t latest;      /* the id of the key that it has last returned, or 0 */
+    uint32_t ids_visited; /* `ids_used` when it began */
+};
+
 struct key_index {
-    uint32_t root;
+    uint32_t root;               /* 0 until a key is searched */
     uint32_t ids_used, capacity; /* the id of a removed key is not used again */
-    uint32_t latest;             /* the id of the key that a traversal has last returned, or 0 */
-    uint32_t ids_visited;        /* `ids_used` when that traversal began */
+    struct key_cursor cursor;    /* of `next` */
     bool is_stale;               /* a new key of the table did not fit */
     struct key_node nodes[];     /* by id; nodes[0].next is the lowest key */
 };
@@ -36,10 +41,11 @@ struct key_index {
 struct table_key table_key_at(lua_State *L, int at);
 int table_key_compare(const struct table_key *a, const struct table_key *b);
 
-/* Pushes an empty index as a userdata. */
-struct key_index *key_index_push(lua_State *L, uint32_t capacity);
+/* Pushes an index as a userdata. It has the first `count` items of the list on top of the stack as keys, with
+ * their positions as ids. */
+struct key_index *key_index_push(lua_State *L, uint32_t count, uint32_t capacity);
 /* Returns the id of the highest key that is not above `key`, or 0. */
-uint32_t key_index_floor(const struct key_index *index, const struct table_key *key);
+uint32_t key_index_floor(struct key_index *index, const struct table_key *key);
 /* The index must lack the key, and have an unused id, which is returned. The caller keeps the key alive. */
 uint32_t key_index_add(struct key_index *index, struct table_key key);
 /* Removes the key that follows the one with the id `before`. */

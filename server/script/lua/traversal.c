@@ -8,8 +8,9 @@
  * Each traversal must then look at all keys, so a large one keeps LuaJIT's order instead.
  *
  * Cleared keys leave the index when a traversal meets them. The order of two keys never changes, so a
- * traversal can continue in a newer index, even from a cleared key. It skips keys that were added after the
- * table's latest traversal began, or a loop that derives a higher key from each key would never end. */
+ * traversal can continue in a newer index, even from a cleared key. It skips keys that were added after it
+ * began, or a loop that derives a higher key from each key would never end. Each loop with `pairs` has its
+ * own cursor for that, and all calls of `next` share one. */
 #include "server/script/lua/traversal.h"
 #include "server/script/lua/frozen.h"
 #include "server/script/lua/key_index.h"
@@ -126,16 +127,14 @@ static void remember(lua_State *L, int table) {
 /* Pushes a new holder. Its spare capacity grows with the table, so rebuilding costs a constant per key. */
 static struct key_index *push_holder(lua_State *L, int table) {
     uint32_t count = 0;
-    for (lua_pushnil(L); lua_next(L, table); lua_pop(L, 1))
-        if (++count % 1024 == 0) vm_tick(L);
-    uint32_t capacity = count + count / 4 + 2;
-    lua_createtable(L, (int)capacity, 1);
-    struct key_index *index = key_index_push(L, capacity);
-    lua_rawseti(L, -2, 0);
-    for (lua_pushnil(L); lua_next(L, table); vm_tick(L)) {
+    lua_createtable(L, (int)vm_slot_count(L, table) + 1, 1);
+    for (lua_pushnil(L); lua_next(L, table);) {
         lua_copy(L, -2, -1);
-        lua_rawseti(L, -3, (int)key_index_add(index, table_key_at(L, -1)));
+        lua_rawseti(L, -3, (int)++count);
+        if (count % 1024 == 0) vm_tick(L);
     }
+    struct key_index *index = key_index_push(L, count, count + count / 4 + 2);
+    lua_rawseti(L, -2, 0);
     return index;
 }
 
@@ -166,29 +165,12 @@ static bool keeps_jit_order(lua_State *L, int table, bool begins) {
     return begins || !has_index;
 }
 
-bool traversal_prepare(lua_State *L, int table) {
-    if (!has_metatable(L, table))
-        attach_holder(L, table);
-    else if (!push_hidden(L, table))
-        return !keeps_jit_order(L, table, true);
-    lua_pop(L, 1);
-    return true;
-}
-
 void traversal_before_setmetatable(lua_State *L, int table) {
     struct key_index *index = push_hidden(L, table);
-    if (index && index->latest && !index->is_stale)
+    if (index && index->cursor.latest && !index->is_stale)
         remember(L, table);
     else if (index)
         lua_pop(L, 1);
-}
-
-/* Whether the key below the holder is the one that the last step has returned. */
-static bool is_latest(lua_State *L, const struct key_index *index) {
-    lua_rawgeti(L, -1, (int)index->latest);
-    bool is_equal = lua_rawequal(L, -1, -3);
-    lua_pop(L, 1);
-    return is_equal;
 }
 
 /* Pushes the holder of a table that has no hidden metatable. Returns NULL and pushes nothing if a search for
@@ -233,45 +215,60 @@ static int step_to_lowest(lua_State *L, int table) {
     return 1;
 }
 
-/* Begins a traversal after the key below the holder. Replaces a stale holder, and returns the index. */
-static struct key_index *begin_at_key(lua_State *L, int table, struct key_index *index) {
-    if (index->is_stale) {
+/* Here and below, `holder` and `key` are stack indexes that pushes do not shift. */
+static bool is_latest(lua_State *L, int holder, const struct key_cursor *cursor, int key) {
+    lua_rawgeti(L, holder, (int)cursor->latest);
+    bool is_equal = lua_rawequal(L, -1, key) && !lua_isnil(L, key);
+    lua_pop(L, 1);
+    return is_equal;
+}
+
+/* The id that a traversal continues after. */
+static uint32_t find(lua_State *L, struct key_index *index, int key) {
+    struct table_key sought = table_key_at(L, key);
+    return lua_isnil(L, key) ? 0 : key_index_floor(index, &sought);
+}
+
+/* Pushes the next key and its value. At the end it pushes nothing, and returns false. */
+static bool advance(lua_State *L, int table, int holder, struct key_index *index, struct key_cursor *cursor) {
+    uint32_t before = cursor->latest;
+    cursor->latest = 0;
+    for (uint32_t id; (id = index->nodes[before].next) != 0; vm_tick(L)) {
+        if (id > cursor->ids_visited) {
+            before = id;
+            continue;
+        }
+        lua_rawgeti(L, holder, (int)id);
+        lua_pushvalue(L, -1);
+        lua_rawget(L, table);
+        if (!lua_isnil(L, -1)) {
+            cursor->latest = id;
+            return true;
+        }
+        key_index_remove_next(index, before);
+        lua_rawseti(L, holder, (int)id);
         lua_pop(L, 1);
-        index = attach_holder(L, table);
     }
-    index->ids_visited = index->ids_used;
-    index->latest = 0;
-    if (lua_isnil(L, -2)) return index;
-    lua_pushvalue(L, -2);
-    if (lua_next(L, table)) lua_pop(L, 2); /* raises the error for a key that the table never had */
-    struct table_key key = table_key_at(L, -2);
-    index->latest = key_index_floor(index, &key);
-    return index;
+    return false;
 }
 
 /* Also pops the holder, which is above the key. */
 static int step_in_index(lua_State *L, int table, struct key_index *index) {
-    if (!is_latest(L, index)) index = begin_at_key(L, table, index);
-    uint32_t before = index->latest;
-    index->latest = 0;
-    for (uint32_t id; (id = index->nodes[before].next) != 0; vm_tick(L)) {
-        if (id > index->ids_visited) {
-            before = id;
-            continue;
-        }
-        lua_rawgeti(L, -1, (int)id);
-        lua_copy(L, -1, -3);
-        lua_rawget(L, table);
-        if (!lua_isnil(L, -1)) {
-            index->latest = id;
-            lua_replace(L, -2);
-            return 1;
-        }
-        key_index_remove_next(index, before);
-        lua_rawseti(L, -2, (int)id);
+    int holder = lua_gettop(L), key = holder - 1;
+    if (!is_latest(L, holder, &index->cursor, key)) {
+        lua_pushvalue(L, key);
+        if (!lua_isnil(L, key)) lua_next(L, table); /* raises the error for a key that the table never had */
+        lua_settop(L, index->is_stale ? key : holder);
+        if (index->is_stale) index = attach_holder(L, table);
+        index->cursor = (struct key_cursor){find(L, index, key), index->ids_used};
     }
-    lua_pop(L, 2);
-    return 0;
+    if (!advance(L, table, holder, index, &index->cursor)) {
+        lua_pop(L, 2);
+        return 0;
+    }
+    lua_replace(L, holder);
+    lua_replace(L, key);
+    return 1;
 }
 
 static int step_in_view(lua_State *L, int view) {
@@ -302,4 +299,52 @@ int traversal_lua_next(lua_State *L) {
     if (traversal_next(L, 1)) return 2;
     lua_pushnil(L);
     return 1;
+}
+
+/* --- loops with pairs --- */
+
+struct loop {
+    struct key_index *index; /* in the holder; NULL before the first step and after the last */
+    struct key_cursor cursor;
+};
+#define LOOP        lua_upvalueindex(1)
+#define LOOP_TABLE  lua_upvalueindex(2)
+#define LOOP_HOLDER lua_upvalueindex(3)
+
+static void begin_loop(lua_State *L, struct loop *loop) {
+    struct key_index *index = push_hidden(L, 1);
+    if (index == NULL && has_metatable(L, 1))
+        index = push_holder(L, 1);
+    else if (index == NULL || index->is_stale)
+        index = attach_holder(L, 1);
+    lua_replace(L, LOOP_HOLDER);
+    *loop = (struct loop){index, {0, index->ids_used}};
+}
+
+static int step_in_loop(lua_State *L) {
+    struct loop *loop = lua_touserdata(L, LOOP);
+    if (lua_gettop(L) != 2 || !lua_rawequal(L, 1, LOOP_TABLE)) return traversal_lua_next(L);
+    if (loop->index == NULL || !is_latest(L, LOOP_HOLDER, &loop->cursor, 2)) {
+        if (lua_isnil(L, 2)) begin_loop(L, loop);
+        if (loop->index == NULL) return traversal_lua_next(L);
+        loop->cursor.latest = find(L, loop->index, 2);
+    }
+    if (advance(L, 1, LOOP_HOLDER, loop->index, &loop->cursor)) return 2;
+    loop->index = NULL;
+    lua_pushnil(L);
+    lua_copy(L, -1, LOOP_HOLDER); /* it must not keep the keys of a weak table alive */
+    return 1;
+}
+
+bool traversal_push_iterator(lua_State *L) {
+    if (frozen_is(L, 1)) {
+        lua_pushcfunction(L, traversal_lua_next);
+        return true;
+    }
+    if (traversal_get_metatable(L, 1) && keeps_jit_order(L, 1, true)) return false;
+    *(struct loop *)lua_newuserdata(L, sizeof(struct loop)) = (struct loop){0};
+    lua_pushvalue(L, 1);
+    lua_pushnil(L);
+    lua_pushcclosure(L, step_in_loop, 3);
+    return true;
 }

@@ -16,8 +16,9 @@ static inline int traversal_next(lua_State *L, int table) {
 }
 /* The function `next` of scripts. */
 int traversal_lua_next(lua_State *L);
-/* Saves work if the whole table is about to be traversed. False: lua_next serves for this traversal. */
-bool traversal_prepare(lua_State *L, int table);
+/* For `pairs`, whose table has the stack index 1: leaves a function like `next` on top of the stack. False:
+ * LuaJIT's `next` serves for this table. */
+bool traversal_push_iterator(lua_State *L);
 void traversal_before_setmetatable(lua_State *L, int table);
 
 /* Like lua_getmetatable, but ignores a hidden one. */

@@ -95,6 +95,28 @@ start_server {tags {scripting}} {
         return visits <= 101
     } 1 torc
 
+    eval_with_tables "A loop that renames its keys ends, although another traversal runs inside it" {
+        local t, visits = new(), 0
+        for i = 1, 30 do t[i + 0.5] = i end
+        for k, v in pairs(t) do
+            t[k], t[k + 100], visits = nil, v, visits + 1
+            if not next(t) or keys_of(t) == '' or visits == 1000 then break end
+        end
+        return visits
+    } 30 torc
+
+    test "Many keys with long common prefixes, and numbers that are close, are sorted" {
+        r eval {
+            local t, previous, count = {}, -math.huge, 0
+            for i = 1, 999 do t['user:' .. i % 3 .. ':last-seen:' .. i], t[1 + i * 2 ^ -52], t[-i] = 1, 1, 1 end
+            t['user:'], t['user:\0'], t['user:\255'] = 1, 1, 1
+            for k in pairs(t) do
+                assert(count == 1998 or previous < k)
+                previous, count = k, count + 1
+            end
+            return count} 0
+    } 3000 torc
+
     eval_with_tables "Random changes between partial traversals keep the order" {
         math.randomseed(1)
         local t, present = new(), {}
@@ -132,9 +154,17 @@ start_server {tags {scripting}} {
         return select(2, pcall(next, t, 'b'))
     } {*invalid key to 'next'}
 
-    test "An array and a small table are recognised, and get faster iterators" {
-        r eval {return {pairs({1, 2}) ~= next, pairs({a = 1}) ~= next, pairs({1, 2, a = 1}) == next}} 0
-    } {1 1 1} torc
+    test "An array and a small table are recognised, and get no index" {
+        r eval {
+            local function bytes(t)
+                collectgarbage()
+                local before = collectgarbage('count')
+                for _ in pairs(t) do end
+                return (collectgarbage('count') - before) * 1024
+            end
+            bytes({1, a = 1})
+            return {bytes({1, 2}), 2 * bytes({a = 1, b = 2}) < bytes({1, a = 1})}} 0
+    } {0 1} torc
 
     eval_with_tables "Tables of strings have one order at each size" {
         local t, sorted = new(), {}
