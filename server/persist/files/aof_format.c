@@ -4,13 +4,18 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/base/split.h"
-#include <stdio.h>
 
 /* --- writing --- */
 
-static char *put_head(char *at, char mark, uint64_t number) {
+static inline char *put_head(char *at, char mark, uint64_t number) {
     *at++ = mark;
-    at += num_format_uint64(at, number);
+    if (likely(number < 100)) {
+        *at = (char)('0' + (unsigned)number / 10);
+        at += number >= 10;
+        *at++ = (char)('0' + (unsigned)number % 10);
+    } else {
+        at += num_format_uint64(at, number);
+    }
     *at++ = '\r';
     *at++ = '\n';
     return at;
@@ -62,46 +67,64 @@ void aof_put_time(struct buf *out, int64_t seconds) {
 
 #define NO_STREAM "-"
 
+/* Without pipelining, each write has a group of its own, and often a point. So neither uses printf. */
+static char *put_number(char *at, int64_t number) {
+    *at++ = ' ';
+    return at + num_format_int64(at, number);
+}
+
 void aof_put_point(struct buf *out, const struct aof_point *point) {
-    buf_printf(out, AOF_POINT_MARK "%s %lld %d%s\r\n", point->id[0] ? point->id : NO_STREAM,
-               (long long)point->shift, point->db, point->may_differ ? " differs" : "");
+    char numbers[2 * (1 + NUM_INT64_CHARS_MAX)];
+    buf_append_str(out, AOF_POINT_MARK);
+    buf_append_str(out, point->id[0] ? point->id : NO_STREAM);
+    buf_append(out, numbers, (size_t)(put_number(put_number(numbers, point->shift), point->db) - numbers));
+    buf_append_str(out, point->may_differ ? " differs\r\n" : "\r\n");
 }
 
 /* --- groups --- */
 
-static size_t print_numbers(const struct aof_group *g, char *out, size_t size) {
-    int len = snprintf(out, size, "%lld %lld %d %llu %lld", (long long)g->start, (long long)g->length,
-                       (int)g->db, (unsigned long long)g->position, (long long)g->durable);
-    return (size_t)len;
-}
-
+#define MARK_LEN (sizeof(AOF_GROUP_MARK) - 1)
 /* Around the numbers: the mark, a blank, the checksum, the line's end. */
-#define AROUND (sizeof(AOF_GROUP_MARK) - 1 + 1 + 16 + 2)
+#define AROUND (MARK_LEN + 1 + 16 + 2)
+_Static_assert(AROUND + (size_t)5 * (1 + NUM_INT64_CHARS_MAX) <= AOF_GROUP_MAX, "any five numbers fit");
+
+static size_t print_numbers(const struct aof_group *g, char *out) {
+    char *at = put_number(put_number(out + num_format_int64(out, g->start), g->length), g->db);
+    *at++ = ' ';
+    return (size_t)(put_number(at + num_format_uint64(at, g->position), g->durable) - out);
+}
 
 void aof_group_place(struct aof_group *g, int64_t line_at) {
     char numbers[AOF_GROUP_MAX];
     g->start = line_at;
     for (;;) { /* a longer number may push the start further: twice at most */
-        int64_t start = line_at + (int64_t)(print_numbers(g, numbers, sizeof(numbers)) + AROUND);
+        int64_t start = line_at + (int64_t)(print_numbers(g, numbers) + AROUND);
         if (start == g->start) return;
         g->start = start;
     }
 }
 
+/* Without the line's end. */
+static size_t print_line(const struct aof_group *g, char *line) {
+    char *at = mempcpy(line, AOF_GROUP_MARK, MARK_LEN);
+    at += print_numbers(g, at);
+    *at++ = ' ';
+    for (int shift = 60; shift >= 0; shift -= 4)
+        *at++ = "0123456789abcdef"[g->checksum >> shift & 15];
+    return (size_t)(at - line);
+}
+
 size_t aof_group_line(struct aof_group *g, struct slice body, char *line) {
-    char numbers[AOF_GROUP_MAX];
-    print_numbers(g, numbers, sizeof(numbers));
     g->checksum = aof_group_checksum(g, body);
-    int len = snprintf(line, AOF_GROUP_MAX, AOF_GROUP_MARK "%s %016llx\r\n", numbers,
-                       (unsigned long long)g->checksum);
-    must(len > 0 && len < AOF_GROUP_MAX);
-    return (size_t)len;
+    size_t len = print_line(g, line);
+    line[len++] = '\r';
+    line[len++] = '\n';
+    return len;
 }
 
 void aof_group_print(const struct aof_group *g, struct buf *out) {
-    char numbers[AOF_GROUP_MAX];
-    print_numbers(g, numbers, sizeof(numbers));
-    buf_printf(out, AOF_GROUP_MARK "%s %016llx", numbers, (unsigned long long)g->checksum);
+    char line[AOF_GROUP_MAX];
+    buf_append(out, line, print_line(g, line));
 }
 
 static bool take_word(struct slice *line, struct slice *out) {
@@ -145,7 +168,7 @@ bool aof_group_parse(struct slice line, struct aof_group *g) {
 
 static uint64_t seed_of(const struct aof_group *g) {
     char numbers[AOF_GROUP_MAX];
-    size_t len = print_numbers(g, numbers, sizeof(numbers));
+    size_t len = print_numbers(g, numbers);
     return XXH3_64bits(numbers, len);
 }
 
