@@ -66,6 +66,7 @@
 #include <stdio.h>
 
 #define HELD_KEYS_MAX 64 /* more parts would cost more than a round trip */
+#define FEW_KEYS      64 /* whose places fit on the stack */
 
 struct way {
     struct client *client;
@@ -77,6 +78,8 @@ struct way {
     struct footprint footprint; /* set by describe */
     bool is_held;               /* set by keeps_order */
     bool is_plain;              /* it needs no footprint: see continues_plainly */
+    unsigned located;           /* of a command that may be split: so many keys have their places here */
+    uint32_t key_places[FEW_KEYS];
 };
 
 static const struct footprint *footprint_if_held(const struct way *way) {
@@ -163,13 +166,17 @@ static uint32_t place_of_key(const struct way *way, struct slice key) {
     return places_of_key(way->client, way->spec, key);
 }
 
+static inline uint32_t place_of_split_key(const struct way *way, struct split_keys keys, unsigned i) {
+    return i < way->located ? way->key_places[i] : place_of_key(way, way->argv[keys.first + i * keys.step]);
+}
+
 static __attribute__((noinline)) void hold_in_queue(const struct way *way, uint32_t place) {
     struct buf room = {0};
     struct request *r = request_for(way, place);
     struct split_keys keys;
     bool spans = way->places.spans && find_split_keys(way, &keys);
     for (unsigned i = 1; spans && i < keys.count; i++)
-        held_add_place(r, &way->footprint, place_of_key(way, way->argv[keys.first + i * keys.step]));
+        held_add_place(r, &way->footprint, place_of_split_key(way, keys, i));
     held_add(r, &way->footprint, way->argv, way->argc, multibulk(way, &room));
     buf_deinit(&room);
 }
@@ -270,10 +277,10 @@ static bool counted_keys(const struct way *way, struct split_keys *keys) {
 static void split(const struct way *way, struct split_keys keys) {
     unsigned count = keys.count;
     must(count > 0);
-    uint32_t few[64], *places = count <= 64 ? few : mem_alloc(count * sizeof(*places));
+    uint32_t few[FEW_KEYS], *places = count <= FEW_KEYS ? few : mem_alloc(count * sizeof(*places));
     bool same = true;
     for (unsigned i = 0; i < count; i++) {
-        places[i] = place_of_key(way, way->argv[keys.first + i * keys.step]);
+        places[i] = place_of_split_key(way, keys, i);
         if (way->spec->flags & COMMAND_WRITE) abandoned_note_place(way->client, places[i]);
         same = same && same_group(way, places[i], places[0]);
     }
@@ -310,8 +317,11 @@ static void locate_on_one_shard(struct way *way, struct split_keys keys) {
     struct servers *s = way->client->servers;
     struct places p = {PLACE_NONE, false};
     if (!topology_is_deployment(s->map)) return;
-    for (unsigned i = 0; i < keys.count && p.first != PLACE_CROSS; i++)
-        router_add_place(&s->router, &p, place_of_key(way, way->argv[keys.first + i * keys.step]));
+    for (unsigned i = 0; i < keys.count && p.first != PLACE_CROSS; i++) {
+        uint32_t place = place_of_split_key(way, keys, i);
+        if (i < FEW_KEYS) way->key_places[way->located++] = place;
+        router_add_place(&s->router, &p, place);
+    }
     const struct upstream *u = p.first < 0 ? NULL : servers_owner(s, (uint32_t)p.first);
     if (u && !u->declines_halts) way->places = p;
 }
@@ -555,10 +565,11 @@ static bool goes_whole(const struct way *way) {
 }
 
 static void locate(struct way *way) {
-    if (unlikely(way->spec->route != ROUTE_ONE_SLOT) && !goes_whole(way)) {
+    if (unlikely(way->spec->route != ROUTE_ONE_SLOT)) {
         struct split_keys keys;
-        if (is_split(way, &keys)) locate_on_one_shard(way, keys);
-        return;
+        bool may_split = !is_queued(way) && is_split(way, &keys);
+        if (may_split) locate_on_one_shard(way, keys);
+        if (may_split || !goes_whole(way)) return;
     }
     int single =
         unlikely(way->spec->route == ROUTE_SPLIT) && way->argc == 2 ? 1 : command_key_single(way->spec);
@@ -723,7 +734,7 @@ static bool joins_held(struct way *way) {
     }
     if (way->spec->route != ROUTE_SPLIT || !find_split_keys(way, &keys)) return false;
     for (unsigned i = 0; i < keys.count; i++) {
-        uint32_t place = place_of_key(way, way->argv[keys.first + i * keys.step]);
+        uint32_t place = place_of_split_key(way, keys, i);
         way->is_held |= held_precedes(c, f, place);
         if (router_may_part(&c->servers->router, place) || (way->is_held && keys.count > HELD_KEYS_MAX))
             return false;
@@ -918,6 +929,7 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
     way.text = text;
     way.places = (struct places){PLACE_NONE, false};
     way.is_held = false;
+    way.located = 0;
     if (unlikely(looks_like_http(way.argv[0]))) {
         log_warning(c->thread->log, "Possible SECURITY ATTACK detected. An HTTP request reached the Redis "
                                     "port, so its connection was closed.");
