@@ -343,6 +343,10 @@ static size_t run(struct client *c, const char *bytes, size_t len) {
             c->wait = WAIT_CAPACITY;
             return at;
         }
+        if (unlikely(client_needs_auth(c)) && c->first && at < len) {
+            c->wait = WAIT_ORDER; /* its login is under way, and decides how long a request may be */
+            return at;
+        }
         result = resp_parse(&c->parser, &t->arena, bytes + at, len - at, &consumed, &command);
         if (result != RESP_OK) break;
         if (!run_command(c, &command, (struct slice){bytes + at, consumed})) return at;

@@ -49,3 +49,12 @@ def test_a_client_may_send_its_login_and_its_queue_before_it_reads(node, early):
     client.socket.sendall(PING * early + AUTH + encode(["PING", text]) * count)
     assert client.file.read(len(REFUSAL) * early) == REFUSAL * early
     assert [client.read() for _ in range(count + 1)] == [b"OK"] + [text] * count
+
+
+def test_a_long_request_may_follow_a_login_for_which_the_proxy_asks_a_server(sandbox):
+    server = sandbox.server()
+    proxy = sandbox.proxy("--shard", "one", server.address, "0-16383", password=PASSWORD)
+    server.run("ACL", "SETUSER", "app", "on", ">" + PASSWORD, "~*", "+@all")
+    client = Connection(proxy.host, proxy.port)
+    client.socket.sendall(encode(["AUTH", "app", PASSWORD]) + encode(["RPUSH", "jobs", *range(20), "j" * 20000]))
+    assert [client.read(), client.read()] == [b"OK", 21]
