@@ -3,7 +3,7 @@
  *      sample ──► samples keys drawn ──► candidates, the best of all that were drawn ──► the best of them
  * goes
  *
- * Each eviction draws at least `maxmemory-samples` keys from every database that has candidates. Those that
+ * Each eviction draws about `maxmemory-samples` keys from every database that has candidates. Those that
  * are better than the worst candidate take its place, so that a good one which loses against a better one is
  * not forgotten: what goes is the best of hundreds of keys and not of five. A policy's score says how good:
  * longest unused (LRU) or unchanged (LRM), latest used (MRU), least frequently used (LFU; of equals, longest
@@ -292,6 +292,48 @@ static void sample_buckets(struct keyspace *ks, struct candidates *c, struct dat
     }
 }
 
+/* Picks from the keys of `span` buckets of a slot's table, so that each key of the table has the same chance.
+ */
+struct thinning {
+    struct sample *sample;
+    const struct table *table;
+    uint32_t slot;
+    size_t bucket, span; /* more than one bucket only if the table has fewer keys than buckets */
+    size_t position;
+};
+
+static void add_item_by_chance(void *thinning, void *item) {
+    struct thinning *t = thinning;
+    t->position += t->table->buckets.count;
+    if (t->position < t->span * t->table->count) return;
+    t->position -= t->span * t->table->count;
+    add_key(t->sample, item, t->slot);
+}
+
+/* With slots, whole buckets would not be fair: the tables differ in their load, and a hash tag puts keys
+ * together that are used together. So a draw gives one key on average. Returns what `consider` does. */
+static int sample_slots(struct keyspace *ks, struct candidates *c, struct database *db, size_t draws) {
+    struct thinning all[SAMPLE_GROUP];
+    struct sample s;
+    s.count = 0;
+    for (struct thinning *t = all; t < all + draws; t++) {
+        const struct keytable *kt = database_draw_table(db);
+        *t = (struct thinning){.sample = &s, .table = &kt->table, .slot = (uint32_t)(kt - db->tables)};
+        prefetch(&t->table->buckets);
+        prefetch(&t->table->count);
+    }
+    for (struct thinning *t = all; t < all + draws; t++) {
+        t->bucket = rng_below(&ks->rng, t->table->buckets.count);
+        t->span = howmany(t->table->buckets.count, t->table->count);
+        t->position = rng_below(&ks->rng, t->span * t->table->count);
+        prefetch(table_bucket(t->table, t->bucket));
+    }
+    for (struct thinning *t = all; t < all + draws; t++)
+        for (size_t i = 0; i < t->span && !keyspace_slot_is_moving(ks, t->slot); i++)
+            table_each_in_bucket(t->table, (t->bucket + i) % t->table->buckets.count, add_item_by_chance, t);
+    return consider(ks, c, db, &s);
+}
+
 static void sample_keys(struct keyspace *ks, struct candidates *c, struct database *db, int wanted) {
     for (; wanted > 0; wanted -= SAMPLE_GROUP) {
         struct sample s;
@@ -305,16 +347,16 @@ static void sample_keys(struct keyspace *ks, struct candidates *c, struct databa
     }
 }
 
-/* Buckets serve where the average one has a candidate. With slots they would not be fair: the tables differ
- * in their load, and a hash tag puts keys together that are used together. */
+/* Buckets serve where most of them have a candidate. */
 static void sample(struct keyspace *ks, struct candidates *c) {
     int wanted = MIN(ks->conf.maxmemory_samples, SAMPLES_MAX);
     for (int d = 0; d < ks->databases_end; d++) {
         struct database *db = ks->databases[d];
         if (!has_candidates(ks, db)) continue;
+        size_t draws = (size_t)wanted * database_count(db) / candidate_count(ks, db);
         if (db->table_count == 1 && candidate_count(ks, db) >= db->tables->table.buckets.count)
             sample_buckets(ks, c, db, wanted);
-        else
+        else if (db->table_count == 1 || draws > SAMPLE_GROUP || sample_slots(ks, c, db, draws) == 0)
             sample_keys(ks, c, db, wanted);
     }
 }

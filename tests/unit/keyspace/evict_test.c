@@ -91,6 +91,28 @@ static void test_prefers(void **state) {
     }
 }
 
+/* Every other key shares one slot, and most of the rest have a slot of their own. */
+static void test_a_hash_tag_changes_no_chance(void **state) {
+    close_engine(NULL);
+    engine_init_slotted(&e);
+    e.keyspace.conf.maxmemory_policy = EVICT_ALLKEYS_LRU;
+    for (unsigned n = 0; n < KEYS; n++) {
+        engine_runf(&e, "set k%u value", n);
+        engine_runf(&e, "set {tag}%u value", n);
+        engine_advance(&e, 1000);
+    }
+    e.keyspace.conf.maxmemory = 1;
+    while (keyspace_count(&e.keyspace) > 2 * KEYS * 4 / 5)
+        assert_int_equal(evict_make_room(&e.keyspace, 0, 1), EVICT_GOES_ON);
+    unsigned gone = 0, sum = 0;
+    for (unsigned n = 0; n < KEYS; n++) {
+        gone += !is_there(n);
+        sum += is_there(n) ? 0 : n;
+    }
+    assert_in_range(gone, KEYS * 18 / 100, KEYS * 22 / 100);
+    assert_true(sum <= 0.175 * gone * KEYS);
+}
+
 static void test_volatile_spares_the_others(void **state) {
     fill(EVICT_VOLATILE_LRU, false);
     e.keyspace.conf.maxmemory = 1;
@@ -317,6 +339,7 @@ static void test_blessed_keys_stay_and_hide_no_others(void **state) {
 int main(void) {
 #define ONE(test) cmocka_unit_test_setup_teardown(test, open_engine, close_engine)
     const struct CMUnitTest tests[] = {ONE(test_prefers),
+                                       ONE(test_a_hash_tag_changes_no_chance),
                                        ONE(test_volatile_spares_the_others),
                                        ONE(test_any_number_of_samples_ends),
                                        ONE(test_rare_candidates_are_found),
