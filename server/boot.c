@@ -4,6 +4,7 @@
  *      server_configure ─► server_start ─► server_turn, repeatedly (turn.c) ─► server_destroy
  *
  * modules.c has the list of modules, through which they add options, commands, INFO and their steps. */
+#include "common/base/crc.h"
 #include "common/base/version.h"
 #include "common/conf/conf_posix.h"
 #include "common/io/sim.h"
@@ -617,6 +618,10 @@ static bool start_persistence(struct server *s) {
     p->started = server_on_loaded;
     p->owner = s;
     p->port = port_of(s);
+    struct buf socket = {0};
+    conf_print(s->conf, "unixsocket", &socket);
+    p->socket_hash = (uint32_t)crc64(0, buf_cstr(&socket), socket.len);
+    buf_deinit(&socket);
     p->may_be_second = !s->aof.conf.appendonly && !s->guard.option_managed;
     p->points.is_member = s->guard.option_managed;
     s->compat.dir_changed = dir_changed;

@@ -26,7 +26,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #define PUT_OFF_US             1000000    /* after a snapshot that was too slow */
 #define BUFFER_MAX_LEAST       (64 << 20) /* where snapshot-buffer-max is a share */
@@ -255,28 +254,57 @@ static bool replaces_holder(const struct persist *p, struct buf *why) {
     return p->port != 0 && strstr(buf_cstr(why), port) != NULL;
 }
 
-/* A second server in a folder has a snapshot of its own. It keeps to that file whichever server starts first,
- * and starts from the first server's snapshot until it has saved. */
+/* For a server that has been the second in its folder, and is the first now. Redis would have one file, with
+ * the latest save. So the newer snapshot gets the usual name, and the older one is set aside. */
+static bool keep_newer_snapshot(struct persist *p, const char *own_path, const struct io_file_id *own) {
+    char *usual_path = persist_file_path(p);
+    struct io_file_id usual;
+    struct buf aside = {0};
+    int error = io_disk_identify(p->io, usual_path, &usual);
+    bool own_is_newer = error == -ENOENT || (error == 0 && own->modified_us >= usual.modified_us);
+    const char *older = own_is_newer ? usual_path : own_path;
+    buf_printf(&aside, "%s.old-%lld", older, (long long)io_wall_us(p->io));
+    if (error == 0) error = io_disk_rename(p->io, older, buf_cstr(&aside));
+    if (error == 0) log_warning(p->log, "The older of two snapshots is set aside as %s", buf_cstr(&aside));
+    if (own_is_newer && (error == 0 || error == -ENOENT)) error = io_disk_rename(p->io, own_path, usual_path);
+    if (error == 0) error = io_disk_sync_dir(p->io, *p->folder);
+    if (error)
+        log_warning(p->log, "Fatal error: can't keep the newer of %s and %s: %s. Move one of them away.",
+                    usual_path, own_path, strerror(-error));
+    buf_deinit(&aside);
+    mem_free(usual_path);
+    return error == 0;
+}
+
+/* While another server has the snapshot, this one has its own. Until it has saved, it starts from the
+ * other's. */
 static bool claim_at_start(struct persist *p) {
     struct buf why = {0}, own = {0};
     struct io_file_id file;
     file_locks_init(&p->locks, p->io, p->log, p->port);
-    buf_printf(&own, "second-%s%d-%s", p->port ? "" : "pid-", p->port ? p->port : getpid(),
+    buf_printf(&own, "second-%s%u-%s", p->port ? "" : "socket-", p->port ? (unsigned)p->port : p->socket_hash,
                p->conf.dbfilename);
     char *own_path = path_of(p, buf_cstr(&own));
-    bool has_own = p->may_be_second && io_disk_identify(p->io, own_path, &file) == 0;
-    bool ok = !has_own && claim_file(p, &why);
+    bool has_own = !p->points.is_member && io_disk_identify(p->io, own_path, &file) == 0;
+    /* Without save points there is no lasting lock, but no file of a running server may be renamed. */
+    bool ok = has_own ? file_locks_acquire(&p->locks, &p->lock, *p->folder, p->conf.dbfilename, &why)
+                      : claim_file(p, &why);
     p->is_second = !ok && p->may_be_second && !replaces_holder(p, &why);
     if (p->is_second) {
         log_warning(p->log,
                     "This server saves to %s, because %s. Give it a `dir` or a `dbfilename` of its own.",
-                    own_path, has_own ? "it has been the second server in this folder" : buf_cstr(&why));
+                    own_path, buf_cstr(&why));
         if (!has_own) conf_string_set(&p->first_name, p->conf.dbfilename);
         conf_string_set(&p->conf.dbfilename, buf_cstr(&own));
         buf_clear(&why);
         ok = claim_file(p, &why);
+    } else if (ok && has_own) {
+        struct io_lockfile own_lock = {0};
+        ok = file_locks_acquire(&p->locks, &own_lock, *p->folder, buf_cstr(&own), &why) &&
+             keep_newer_snapshot(p, own_path, &file) && claim_file(p, &why);
+        io_lockfile_release(&own_lock);
     }
-    if (!ok)
+    if (why.len)
         log_warning(p->log, "Fatal error: %s. Give this one a `dir` or a `dbfilename` of its own.",
                     buf_cstr(&why));
     mem_free(own_path);

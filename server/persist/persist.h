@@ -98,6 +98,7 @@ struct persist {
     bool claim_later;           /* there are now */
     struct io_lockfile leaving; /* of one under way, whose name is not the configured one any more */
     bool may_be_second;         /* in its folder, with a snapshot of another name; set before persist_start */
+    uint32_t socket_hash;       /* of its Unix socket's path, which names that snapshot if there is no port */
     bool is_second;
     char *first_name; /* owned; the first server's snapshot while a second one starts from it, else NULL */
     struct origin origin;    /* of what is in memory */

@@ -32,7 +32,7 @@ tags {external:skip torc} {
         assert_equal {{} {}} [list [locks_in $folder] [locks_in $folder/appendonlydir]]
     } {} {}
 
-    test "A second server without an append-only file saves to its own snapshot, also after the first has ended" {
+    test "A second server without an append-only file saves to its own snapshot, until it starts alone" {
         set folder [tmpdir ownership]
         start_server [list overrides [list dir $folder save "100000 1"]] {
             r set owner first
@@ -57,8 +57,23 @@ tags {external:skip torc} {
                     process::wait_gone [srv -1 pid] 10000
                 }
             }
-            assert_equal $snapshot [server::read_whole $folder/dump.rdb]
-            assert_equal [list dump.rdb $own] [lsort [glob -tails -directory $folder *.rdb*]]
+            assert_equal $snapshot [server::read_whole [glob $folder/dump.rdb.old-*]]
+            assert_equal dump.rdb [glob -tails -directory $folder *.rdb]
+        }
+    } {} {}
+
+    test "A snapshot that a second server has left behind does not replace a newer one" {
+        set folder [tmpdir ownership]
+        start_server [list overrides [list dir $folder save "100000 1"]] {
+            set own $folder/second-[srv port]-dump.rdb
+            r set age old
+            r save
+            file rename $folder/dump.rdb $own
+            file mtime $own [expr {[clock seconds] - 60}]
+            r set age new
+            restart_server 0 true false
+            wait_done_loading r
+            assert_equal {new {dbfilename dump.rdb} 1} [list [r get age] [r config get dbfilename] [llength [glob $own.old-*]]]
         }
     } {} {}
 
