@@ -138,10 +138,14 @@ void client_queue(struct client *c, struct request *r, size_t cost) {
     c->queued++;
 }
 
+static bool never_logged_in(const struct client *c) {
+    return client_needs_auth(c) && !c->has_logged_in;
+}
+
 static bool over_limits(const struct client *c) {
     uint64_t unsent = outlet_waiting(&c->out);
     return c->queued >= QUEUED_MAX || c->queued_bytes >= QUEUED_BYTES_MAX ||
-           (unlikely(unsent > LOGIN_UNSENT_MAX) && (unsent >= UNSENT_MAX || client_needs_auth(c)));
+           (unlikely(unsent > LOGIN_UNSENT_MAX) && (unsent >= UNSENT_MAX || never_logged_in(c)));
 }
 
 void client_wake(struct client *c) {
@@ -541,7 +545,7 @@ static void check_unread(struct client *c, int64_t now_us) {
 
 /* The client's commands wait, and so does a send to it. */
 static void check_stall(struct client *c, int64_t stalled_us) {
-    if (!client_needs_auth(c)) {
+    if (!never_logged_in(c)) {
         if (stalled_us <= STALLED_US) return;
         c->flags |= CLIENT_SENDS_AHEAD;
         settle(c);

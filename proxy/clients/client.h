@@ -225,6 +225,7 @@ struct client {
     const char *user_name;           /* borrowed */
     struct credentials *credentials; /* held; NULL for the proxy's default user */
     bool has_internal_login;         /* that user has also given an internal password */
+    bool has_logged_in;              /* once, even if a RESET has followed */
     struct client_names names;
     struct backend *own;               /* owned; its private connection while it blocks or watches */
     struct transaction *transaction;   /* owned; NULL outside MULTI when no keys are watched */

@@ -36,7 +36,7 @@ static void set_user(struct client *c, const struct user_entry *user) {
 
 static void set_authenticated(struct client *c) {
     c->flags &= ~(uint32_t)CLIENT_NEEDS_AUTH;
-    c->parser.trusted = true;
+    c->parser.trusted = c->has_logged_in = true;
 }
 
 static void set_unauthenticated(struct client *c) {

@@ -57,6 +57,7 @@ void cmd_reset(struct call *call) {
     fieldsets_destroy(&s->fieldsets);
     s->flags &= ~(uint64_t)(SESSION_MONITOR | SESSION_REPLY_OFF | SESSION_REPLY_SKIP_NEXT | SESSION_NO_EVICT |
                             SESSION_NO_TOUCH | SESSION_READONLY | SESSION_IMPORTS);
+    if (!(s->flags & SESSION_NEEDS_AUTH)) c->state |= CLIENT_LOGGED_OUT;
     acl_reset_session(net->parts.acl, s);
     s->db = keyspace_database(net->keyspace, 0);
     s->db_index = 0;

@@ -312,7 +312,7 @@ static bool detach_early(struct client *c, struct io_buf buf) {
 /* Many clients send a whole pipeline before they read. While the server waits for such a client to read, it
  * must go on receiving, unless the client has not logged in. */
 static bool may_send_ahead(const struct client *c) {
-    return c->state & CLIENT_CLOGGED && !client_is_shared(c) && !(c->session.flags & SESSION_NEEDS_AUTH);
+    return c->state & CLIENT_CLOGGED && !client_is_shared(c) && !client_never_logged_in(c);
 }
 
 /* Call after the query has changed its size. */

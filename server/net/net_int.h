@@ -102,6 +102,7 @@ enum client_state {
     CLIENT_HAS_HEIR = 1 << 10, /* in net.heirs */
     CLIENT_NAMED_BY_CERTIFICATE = 1 << 15, /* its certificate is yet to be looked at for a user */
     CLIENT_UNLIMITED = 1 << 16,            /* see net_session_lift_limits */
+    CLIENT_LOGGED_OUT = 1 << 17, /* it was logged in before a RESET, and may have replies from then */
 };
 
 #define CLIENT_MAGIC 0x434c4e54u
@@ -135,6 +136,11 @@ struct client {
     size_t argv_bytes : 16;   /* arguments of its command under way, while that one describes clients */
 };
 _Static_assert(sizeof(struct client) <= 768, "an idle client costs less than 1 KiB, its names included");
+
+/* Whether the limits of common/connection/login.h apply to its replies. */
+static inline bool client_never_logged_in(const struct client *c) {
+    return c->session.flags & SESSION_NEEDS_AUTH && !(c->state & CLIENT_LOGGED_OUT);
+}
 
 /* What its output keeps from being freed, also values that it only refers to. */
 static inline size_t client_output_memory(const struct client *c) {

@@ -122,7 +122,7 @@ void client_check_output_limit(struct client *c) {
 }
 
 void client_check_login_stall(struct client *c) {
-    if (c->session.flags & SESSION_NEEDS_AUTH && io_stream_sending(&c->stream) &&
+    if (client_never_logged_in(c) && io_stream_sending(&c->stream) &&
         net_now_ms(c->net) - c->active_ms > LOGIN_STALL_US / 1000)
         close_for_output(c);
 }

@@ -40,7 +40,7 @@ static bool has_too_much_input(const struct client *c) {
 /* The limits apply to a shared connection too, but closing it would fail all its clients. So it is slowed
  * down long before. What a replica says is heard in any case: it is how far it has come. */
 static __attribute__((noinline)) bool has_too_much_output(const struct client *c) {
-    if (c->session.flags & SESSION_NEEDS_AUTH) return client_output_bytes(c) > LOGIN_UNSENT_MAX;
+    if (client_never_logged_in(c)) return client_output_bytes(c) > LOGIN_UNSENT_MAX;
     size_t most = unread_bytes_max(c);
     if (!client_is_shared(c))
         return client_output_bytes(c) > most && !has_too_much_input(c) &&

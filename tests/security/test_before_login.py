@@ -1,6 +1,7 @@
 """A client that has not logged in cannot pile up replies, and loses none if it reads them."""
 import socket
 import threading
+import time
 
 import pytest
 
@@ -58,3 +59,12 @@ def test_a_long_request_may_follow_a_login_for_which_the_proxy_asks_a_server(san
     client = Connection(proxy.host, proxy.port)
     client.socket.sendall(encode(["AUTH", "app", PASSWORD]) + encode(["RPUSH", "jobs", *range(20), "j" * 20000]))
     assert [client.read(), client.read()] == [b"OK", 21]
+
+
+@pytest.mark.parametrize("node", ["server", "proxy"], indirect=True)
+def test_replies_from_before_a_reset_may_be_read_late(node):
+    client, value = Connection(node.host, node.port), b"v" * 1000000
+    node.run("SET", "page", value)
+    client.socket.sendall(AUTH + encode(["GET", "page"]) * 20 + encode(["RESET"]) + AUTH)
+    time.sleep(4)  # a client that has never logged in is closed by then
+    assert [client.read() for _ in range(23)] == [b"OK", *[value] * 20, b"RESET", b"OK"]
