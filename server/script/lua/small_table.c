@@ -12,7 +12,7 @@
 struct jit_string {
     char header[20];
     uint32_t len;
-    unsigned char text[]; /* ends with a zero */
+    unsigned char text[];
 };
 
 struct jit_slot {
@@ -37,7 +37,7 @@ struct jit_iterator {
     char links[36];
     double position; /* in `keys`, of the key that was last returned */
     uint64_t table;
-    uint64_t keys[]; /* nil, and then the table's keys in ascending order */
+    uint64_t keys[]; /* nil, the lowest key, and the others, which the second step sorts */
 };
 #define UPVALUES_BEFORE_KEYS 2
 
@@ -51,9 +51,12 @@ static bool is_string(uint64_t value) {
 
 static inline bool is_before(uint64_t first, uint64_t second) {
     const struct jit_string *a = address_of(first), *b = address_of(second);
-    if (a->text[0] != b->text[0]) return a->text[0] < b->text[0];
-    int by_bytes = memcmp(a->text, b->text, a->len < b->len ? a->len : b->len);
-    return by_bytes ? by_bytes < 0 : a->len < b->len;
+    uint32_t at = 0, len = a->len < b->len ? a->len : b->len;
+    while (at + 4 <= len && memcmp(a->text + at, b->text + at, 4) == 0)
+        at += 4;
+    while (at < len && a->text[at] == b->text[at])
+        at++;
+    return at < len ? a->text[at] < b->text[at] : a->len < b->len;
 }
 
 /* Returns the number of keys, or 0 if the table is not small. A table with a metatable may be a read-only
@@ -80,17 +83,34 @@ static uint64_t push_entry(lua_State *L, uint64_t key) {
     return stack->top[-1];
 }
 
+static void move_lowest_to_front(uint64_t *keys, int count) {
+    uint64_t *lowest = keys, first = keys[0];
+    for (int i = 1; i < count; i++)
+        if (is_before(keys[i], *lowest)) lowest = &keys[i];
+    keys[0] = *lowest;
+    *lowest = first;
+}
+
+static void sort(uint64_t *keys, int count) {
+    for (int i = 1; i < count; i++) {
+        uint64_t key = keys[i];
+        int at = i;
+        for (; at > 0 && is_before(key, keys[at - 1]); at--)
+            keys[at] = keys[at - 1];
+        keys[at] = key;
+    }
+}
+
 bool small_table_push_first(lua_State *L) {
     uint64_t keys[SLOTS_MAX];
     int count = collect_keys(L, keys);
     if (count == 0) return false;
-    uint64_t lowest = keys[0];
-    for (int i = 1; i < count; i++)
-        if (is_before(keys[i], lowest)) lowest = keys[i];
-    push_entry(L, lowest);
+    move_lowest_to_front(keys, count);
+    push_entry(L, keys[0]);
     return true;
 }
 
+/* Many loops end after one step, because they only ask whether the table is empty. */
 static int step(lua_State *L) {
     struct jit_stack *stack = (struct jit_stack *)L;
     struct jit_iterator *iterator = address_of(stack->base[-2]);
@@ -99,6 +119,7 @@ static int step(lua_State *L) {
         stack->base[1] != iterator->keys[at])
         return traversal_lua_next(L);
     while (++at < iterator->upvalue_count - UPVALUES_BEFORE_KEYS) {
+        if (at == 2) sort(&iterator->keys[at], iterator->upvalue_count - UPVALUES_BEFORE_KEYS - at);
         if (push_entry(L, iterator->keys[at]) != NIL) {
             iterator->position = at;
             return 2;
@@ -117,15 +138,11 @@ bool small_table_push_iterator(lua_State *L) {
     int upvalue_count = UPVALUES_BEFORE_KEYS + 1 + count;
     lua_settop(L, lua_gettop(L) + upvalue_count);
     struct jit_stack *stack = (struct jit_stack *)L;
-    uint64_t *upvalues = stack->top - upvalue_count, *sorted = stack->top - count;
+    uint64_t *upvalues = stack->top - upvalue_count;
     upvalues[0] = 0; /* the double 0 */
     upvalues[1] = stack->base[0];
-    for (int i = 0; i < count; i++) {
-        int at = i;
-        for (; at > 0 && is_before(keys[i], sorted[at - 1]); at--)
-            sorted[at] = sorted[at - 1];
-        sorted[at] = keys[i];
-    }
+    move_lowest_to_front(keys, count);
+    memcpy(stack->top - count, keys, (size_t)count * sizeof(*keys));
     lua_pushcclosure(L, step, upvalue_count);
     return true;
 }

@@ -10,7 +10,7 @@ void small_table_check_layout(lua_State *L);
 
 /* These two take the table at the stack index 1. If it is not small, they push nothing and return false. */
 
-/* Pushes a function that does what `next` does, and has sorted this table's keys beforehand. */
+/* Pushes a function that does what `next` does, and has its own list of this table's keys. */
 bool small_table_push_iterator(lua_State *L);
 /* Pushes the lowest key and its value. */
 bool small_table_push_first(lua_State *L);

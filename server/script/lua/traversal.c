@@ -91,7 +91,8 @@ static int on_new_key(lua_State *L) {
 
 /* --- the tables that this script has traversed --- */
 
-/* Pushes the table's entry: a holder, true if a traversal has begun without one, or nil. */
+/* Pushes the table's entry: a holder, true if a traversal has begun without one, false if one may have begun
+ * in LuaJIT's order, or nil. */
 static void recall(lua_State *L, int table) {
     int traversed = vm_of(L)->traversed;
     if (traversed == 0) {
@@ -171,6 +172,19 @@ void traversal_before_setmetatable(lua_State *L, int table) {
         remember(L, table);
     else if (index)
         lua_pop(L, 1);
+    if (index || !has_metatable(L, table) || !keeps_jit_order(L, table, false)) return;
+    lua_pushboolean(L, 0);
+    remember(L, table);
+}
+
+/* A traversal keeps its order if its table loses the metatable. */
+static bool steps_in_jit_order(lua_State *L, int table) {
+    bool begins = lua_isnil(L, -1);
+    if (has_metatable(L, table)) return keeps_jit_order(L, table, begins);
+    recall(L, table);
+    bool has_begun = lua_isboolean(L, -1) && !lua_toboolean(L, -1);
+    lua_pop(L, 1);
+    return has_begun && !begins;
 }
 
 /* Pushes the holder of a table that has no hidden metatable. Returns NULL and pushes nothing if a search for
@@ -284,7 +298,7 @@ int traversal_next_sorted(lua_State *L, int table) {
     struct key_index *index = push_hidden(L, table);
     if (index) return step_in_index(L, table, index);
     if (frozen_is(L, table)) return step_in_view(L, table);
-    if (has_metatable(L, table) && keeps_jit_order(L, table, lua_isnil(L, -1))) return lua_next(L, table);
+    if (steps_in_jit_order(L, table)) return lua_next(L, table);
     index = push_other_holder(L, table);
     if (index == NULL) return step_to_lowest(L, table);
     if (step_in_index(L, table, index)) return 1;

@@ -243,6 +243,14 @@ start_server {tags {scripting}} {
             return sum} 0
     } 500500
 
+    test "A large table that loses its metatable in its loop is still visited whole" {
+        r eval {
+            local t, sum = setmetatable({}, {}), 0
+            for i = 1, 1000 do t['k' .. i] = i end
+            for _, v in next, t do sum = sum + v if sum > 250000 then setmetatable(t, nil) end end
+            return sum} 0
+    } 500500
+
     test "A work list that takes its first key after each change is not quadratic" {
         r eval {
             local t, taken, began = {k1 = 1}, 0, os.clock()
