@@ -33,6 +33,8 @@ static const struct {
                            true},
     [REMARK_OPTIONS] = {NOTICES, "options", "Other options that differ from the default, which Next sets too",
                         true},
+    [REMARK_HIGHER_LIMIT] = {NOTICES, "higher_limit",
+                             "In Torc the data may not fit into the source's limit, so Next raises it"},
     [REMARK_LEFT_OUT] = {NOTICES, "left_out",
                          "Options for the source's machine and network, which Next leaves out", true},
     [REMARK_NO_EFFECT] = {NOTICES, "no_effect", "Options that have no effect in Torc", true},

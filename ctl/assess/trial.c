@@ -13,6 +13,7 @@
 
 #define CORE_SHARE_MAX    0.8
 #define MACHINE_SHARE_MAX 0.75
+#define ESTIMATE_MARGIN   1.1
 #define REPLICAS          2
 #define REPLICAS_MAX      15
 #define DATABASES_DEFAULT 16
@@ -121,10 +122,18 @@ static void append_deployment_file(struct buf *out, const struct assessment *a, 
     buf_deinit(&yaml);
 }
 
+static void add_limit(struct assessment *a) {
+    uint64_t needed = (uint64_t)((double)a->memory_bytes * ESTIMATE_MARGIN);
+    uint64_t limit = (needed > a->maxmemory ? needed : a->maxmemory) / (a->shards ? a->shards : 1);
+    if (needed > a->maxmemory)
+        assessment_add(a, REMARK_HIGHER_LIMIT, "maxmemory %llu", (unsigned long long)limit);
+    add_number(&a->options, "maxmemory", limit);
+}
+
 void trial_advise(struct assessment *a, const char *import_arguments) {
     struct buf command = {0};
     unsigned port = all_cores_free_ports(6380, 1, 0); /* the source may have 6379 on this machine */
-    if (a->maxmemory) add_number(&a->options, "maxmemory", a->maxmemory / (a->shards ? a->shards : 1));
+    if (a->maxmemory) add_limit(a);
     if (a->last_database >= DATABASES_DEFAULT && options_value(a, "databases") == NULL)
         add_number(&a->options, "databases", (uint64_t)a->last_database + 1);
     buf_append_str(&command, "mkdir " FOLDER " && ");

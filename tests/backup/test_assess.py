@@ -230,6 +230,16 @@ def test_the_trial_does_not_get_a_priority_that_prevents_failover(sandbox):
     assert "priority" not in str(report.pop("next")) and "replica-priority" in str(report)
 
 
+def test_the_trial_of_a_full_cache_gets_a_limit_that_holds_its_data(sandbox):
+    source = sandbox.server()
+    source.run("DEBUG", "POPULATE", 20000)
+    limit = source.info("memory")["used_memory"]
+    source.run("CONFIG", "SET", "maxmemory", limit, "min-replicas-to-write", 1)
+    report = assess(sandbox, source.address)
+    raised = int(remarks(report, "notices")["higher_limit"].split()[1])
+    assert raised > limit and 'maxmemory: "%d"' % raised in report["next"][0]
+
+
 def test_without_config_the_options_in_info_are_named(sandbox, redis8):
     source = sandbox.server("--rename-command", "CONFIG", "", "--appendonly", "yes", "--maxmemory", 50000000, "--maxmemory-policy",
                             "allkeys-lfu", program=redis8.server)
