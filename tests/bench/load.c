@@ -35,16 +35,17 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-enum { COMMANDS_MAX = 64, PIDS_MAX = 256, DELIVERIES_AHEAD_MAX = 200000 };
+enum { COMMANDS_MAX = 100, HOSTS_MAX = 8, PIDS_MAX = 256, DELIVERIES_AHEAD_MAX = 200000 };
 
 struct options {
-    const char *host, *name, *channel, *login;
-    const char *commands[COMMANDS_MAX];
-    unsigned commands_len, connections, pipeline, subscribers, timeout_s;
+    const char *name, *channel, *login;
+    const char *commands[COMMANDS_MAX], *hosts[HOSTS_MAX];
+    unsigned commands_len, hosts_len, connections, pipeline, subscribers, timeout_s;
     uint64_t requests, keyspace, seed, sequence, handshakes, primer, reply_bytes;
     double seconds, warmup_s, probe_s, rate; /* rate: requests a second at most, 0: as many as go */
+    double zipf;
     enum net_engine engine;
-    bool pairs, sends, tls, hold, scheduled, at_rest;
+    bool pairs, sends, tls, hold, scheduled, at_rest, stagger;
     uint16_t port;
     pid_t pids[PIDS_MAX];
     unsigned pids_len;
@@ -65,6 +66,7 @@ struct mark {
     uint64_t at_ns, own_cpu_ns, completed, deliveries, bytes_sent;
     struct reply_counts counts;
     struct stat_cpu cpu;
+    uint64_t cpu_ns_by_pid[PIDS_MAX];
 };
 
 struct load {
@@ -100,22 +102,11 @@ static bool on_pace(const struct load *l) {
     return (double)l->issued < (double)(stat_now_ns() - l->begin_ns) / 1e9 * l->o.rate;
 }
 
-static void lane_issue(struct load *l, unsigned conn) {
+static void lane_send(struct load *l, unsigned conn) {
     struct lane *lane = &l->lanes[conn];
     unsigned n = l->o.pipeline, first = lane->window * n;
-    lane->held = false;
-    if (l->stopping) return;
     if (l->o.requests && l->o.requests - l->issued < n) n = (unsigned)(l->o.requests - l->issued);
     if (n == 0) return;
-    if (l->o.rate > 0 && !on_pace(l)) {
-        l->paced[(l->paced_first + l->paced_len++) % l->o.connections] = conn;
-        return;
-    }
-    if (l->o.subscribers && l->completed * l->o.subscribers > deliveries(l) + DELIVERIES_AHEAD_MAX) {
-        lane->held = true;
-        l->held++;
-        return;
-    }
     request_refresh(&lane->batch, &l->source, first, n);
     uint32_t begin = request_begin(&lane->batch, first), end = lane->batch.ends[first + n - 1];
     net_send(l->net, conn, lane->batch.bytes + begin, end - begin);
@@ -126,6 +117,23 @@ static void lane_issue(struct load *l, unsigned conn) {
     l->issued += n;
 }
 
+/* Sends, or notes that the connection must wait. The first connection of a pair stands for both. */
+static void lane_issue(struct load *l, unsigned conn) {
+    l->lanes[conn].held = false;
+    if (l->stopping || (l->o.requests && l->issued == l->o.requests)) return;
+    if (l->o.rate > 0 && !on_pace(l)) {
+        l->paced[(l->paced_first + l->paced_len++) % l->o.connections] = conn;
+        return;
+    }
+    if (l->o.subscribers && l->completed * l->o.subscribers > deliveries(l) + DELIVERIES_AHEAD_MAX) {
+        l->lanes[conn].held = true;
+        l->held++;
+        return;
+    }
+    lane_send(l, conn);
+    if (l->o.pairs) lane_send(l, conn + 1);
+}
+
 /* All replies to what the connection sent are there. */
 static void lane_answered(struct load *l, unsigned conn) {
     if (!l->o.pairs) {
@@ -134,7 +142,6 @@ static void lane_answered(struct load *l, unsigned conn) {
     }
     if (l->lanes[conn ^ 1].waiting) return;
     lane_issue(l, conn & ~1u);
-    lane_issue(l, conn | 1u);
 }
 
 /* Counts what a subscriber received. All deliveries have one length; the first subscriber's first one is
@@ -221,9 +228,12 @@ static void mark_take(struct load *l, struct mark *m) {
     m->own_cpu_ns = stat_own_cpu_ns();
     m->cpu = (struct stat_cpu){0};
     for (unsigned i = 0; i < l->o.pids_len; i++) {
-        if (stat_cpu_add(l->o.pids[i], &m->cpu)) continue;
-        fprintf(stderr, "load: cannot read the CPU time of process %d\n", (int)l->o.pids[i]);
-        exit(2);
+        uint64_t others_ns = m->cpu.process_ns;
+        if (!stat_cpu_add(l->o.pids[i], &m->cpu)) {
+            fprintf(stderr, "load: cannot read the CPU time of process %d\n", (int)l->o.pids[i]);
+            exit(2);
+        }
+        m->cpu_ns_by_pid[i] = m->cpu.process_ns - others_ns;
     }
     m->completed = l->completed;
     m->deliveries = deliveries(l);
@@ -277,7 +287,7 @@ static void run(struct load *l, struct mark *from, struct mark *to) {
     l->measuring = from_marked;
     mark_take(l, from);
     l->begin_ns = begin;
-    for (unsigned i = 0; i < l->o.connections; i++)
+    for (unsigned i = 0; i < l->o.connections; i += l->o.pairs ? 2 : 1)
         lane_issue(l, i);
     while (!finished(l)) {
         turn(l);
@@ -354,6 +364,10 @@ static void report(const struct load *l, const struct mark *from, const struct m
                cpu, per(cpu, n), per(to->cpu.main_ns - from->cpu.main_ns, n),
                to->cpu.threads_ns - from->cpu.threads_ns, to->cpu.threads_running,
                s > 0 ? (double)cpu / s / 1e9 : 0);
+    printf(",\"server_wakeups\":%" PRId64 ",\"cpu_ns_by_pid\":[", to->cpu.wakeups - from->cpu.wakeups);
+    for (unsigned i = 0; i < l->o.pids_len; i++)
+        printf("%s%" PRIu64, i ? "," : "", to->cpu_ns_by_pid[i] - from->cpu_ns_by_pid[i]);
+    putchar(']');
     if (l->o.subscribers)
         printf(",\"subscribers\":%u,\"deliveries\":%" PRIu64 ",\"deliveries_per_second\":%.0f,"
                "\"server_cpu_ns_per_delivery\":%.1f,\"load_cpu_ns_per_delivery\":%.1f",
@@ -434,7 +448,7 @@ static void usage(FILE *out) {
         "                      the same connection),\n"
         "                      __between:A:B__, __data:BYTES__, __zipf__ (skewed), __noise:BYTES__\n"
         "                      __nth:M__ (each number below M in turn). \\xHH is a byte\n"
-        "  --host H --port N   the server (127.0.0.1)\n"
+        "  --host H --port N   the server (127.0.0.1). Connections take turns among several hosts\n"
         "  --tls 1             through TLS\n"
         "  --login LINE        what each connection sends first, such as 'AUTH user password'\n"
         "  --pid N             the server's process: its CPU time is reported. If repeated, their sum\n"
@@ -446,6 +460,8 @@ static void usage(FILE *out) {
         "  --rate N            requests a second at most, of all connections together\n"
         "  --scheduled 1       latency counts from when --rate called for a request, even if it had to wait\n"
         "  --keyspace N        (1000000) --sequence N   where __seq__ begins (0)   --seed N\n"
+        "  --zipf E            the exponent of __zipf__, other than 1 (0.99)\n"
+        "  --stagger 1         each connection begins one send further into the commands\n"
         "  --sends 1           commands take turns by what is sent at once, not by request\n"
         "  --pairs 1           every second connection sends the second command, once the first was sent\n"
         "  --subscribers N     connections that read --channel NAME (bench)\n"
@@ -478,39 +494,19 @@ static enum net_engine engine_arg(const char *text) {
 
 static void options_parse(struct options *o, int argc, char **argv) {
     static const struct option known[] = {
-        {"command", 1, 0, 'c'},
-        {"host", 1, 0, 'H'},
-        {"port", 1, 0, 'p'},
-        {"pid", 1, 0, 'P'},
-        {"connections", 1, 0, 'n'},
-        {"pipeline", 1, 0, 'd'},
-        {"requests", 1, 0, 'r'},
-        {"seconds", 1, 0, 's'},
-        {"warmup", 1, 0, 'w'},
-        {"keyspace", 1, 0, 'k'},
-        {"sequence", 1, 0, 'q'},
-        {"seed", 1, 0, 'S'},
-        {"subscribers", 1, 0, 'u'},
-        {"channel", 1, 0, 'C'},
-        {"engine", 1, 0, 'e'},
-        {"name", 1, 0, 'N'},
-        {"timeout", 1, 0, 't'},
-        {"idle-probe", 1, 0, 'i'},
-        {"pairs", 1, 0, 'b'},
-        {"rate", 1, 0, 'R'},
-        {"sends", 1, 0, 'o'},
-        {"tls", 1, 0, 'T'},
-        {"login", 1, 0, 'l'},
-        {"handshakes", 1, 0, 'a'},
-        {"hold", 1, 0, 'O'},
-        {"scheduled", 1, 0, 'D'},
-        {"primer", 1, 0, 'M'},
-        {"at-rest", 1, 0, 'A'},
-        {"reply-bytes", 1, 0, 'B'},
-        {"help", 0, 0, 'h'},
-        {0},
+        {"command", 1, 0, 'c'},     {"host", 1, 0, 'H'},        {"port", 1, 0, 'p'},
+        {"pid", 1, 0, 'P'},         {"connections", 1, 0, 'n'}, {"pipeline", 1, 0, 'd'},
+        {"requests", 1, 0, 'r'},    {"seconds", 1, 0, 's'},     {"warmup", 1, 0, 'w'},
+        {"keyspace", 1, 0, 'k'},    {"sequence", 1, 0, 'q'},    {"seed", 1, 0, 'S'},
+        {"subscribers", 1, 0, 'u'}, {"channel", 1, 0, 'C'},     {"engine", 1, 0, 'e'},
+        {"name", 1, 0, 'N'},        {"timeout", 1, 0, 't'},     {"idle-probe", 1, 0, 'i'},
+        {"pairs", 1, 0, 'b'},       {"rate", 1, 0, 'R'},        {"sends", 1, 0, 'o'},
+        {"tls", 1, 0, 'T'},         {"login", 1, 0, 'l'},       {"handshakes", 1, 0, 'a'},
+        {"hold", 1, 0, 'O'},        {"scheduled", 1, 0, 'D'},   {"primer", 1, 0, 'M'},
+        {"at-rest", 1, 0, 'A'},     {"reply-bytes", 1, 0, 'B'}, {"zipf", 1, 0, 'z'},
+        {"stagger", 1, 0, 'g'},     {"help", 0, 0, 'h'},        {0},
     };
-    *o = (struct options){.host = "127.0.0.1",
+    *o = (struct options){.zipf = 0.99,
                           .channel = "bench",
                           .connections = 50,
                           .pipeline = 1,
@@ -525,7 +521,10 @@ static void options_parse(struct options *o, int argc, char **argv) {
             if (o->commands_len == COMMANDS_MAX) exit(2);
             o->commands[o->commands_len++] = optarg;
             break;
-        case 'H': o->host = optarg; break;
+        case 'H':
+            if (o->hosts_len == HOSTS_MAX) exit(2);
+            o->hosts[o->hosts_len++] = optarg;
+            break;
         case 'p': o->port = (uint16_t)number_arg(name, optarg, 1, 65535); break;
         case 'P':
             if (o->pids_len == PIDS_MAX) {
@@ -559,17 +558,21 @@ static void options_parse(struct options *o, int argc, char **argv) {
         case 'M': o->primer = (uint64_t)number_arg(name, optarg, 0, 1e15); break;
         case 'A': o->at_rest = number_arg(name, optarg, 0, 1) > 0; break;
         case 'B': o->reply_bytes = (uint64_t)number_arg(name, optarg, 1, 1e10); break;
+        case 'z': o->zipf = number_arg(name, optarg, 0, 10); break;
+        case 'g': o->stagger = number_arg(name, optarg, 0, 1) > 0; break;
         case 'h': usage(stdout); exit(0);
         default: usage(stderr); exit(2);
         }
     }
+    if (!o->hosts_len) o->hosts[o->hosts_len++] = "127.0.0.1";
     if (o->probe_s > 0 || (o->handshakes && o->port)) return;
     if (o->pairs && (o->connections % 2 || o->commands_len != 2)) {
         fprintf(stderr, "load: --pairs wants two commands and an even number of connections\n");
         exit(2);
     }
     if (optind != argc || !o->port || !o->commands_len || (!o->requests && o->seconds <= 0) ||
-        (o->scheduled && o->rate <= 0) || (o->at_rest && !o->pids_len) || (o->primer && o->seconds > 0)) {
+        (o->scheduled && o->rate <= 0) || (o->at_rest && !o->pids_len) || (o->primer && o->seconds > 0) ||
+        o->zipf == 1) {
         usage(stderr);
         exit(2);
     }
@@ -586,7 +589,8 @@ static int probe_main(double seconds) {
 
 static int storm_main(struct load *l) {
     struct mark from = {0}, to = {0};
-    struct net_options server = {.host = l->o.host, .port = l->o.port, .connections = l->o.connections};
+    struct net_options server = {
+        .hosts = l->o.hosts, .hosts_len = l->o.hosts_len, .port = l->o.port, .connections = l->o.connections};
     uint64_t n = l->o.handshakes;
     watchdog_start(l->o.timeout_s);
     mark_take(l, &from);
@@ -619,6 +623,7 @@ int main(int argc, char **argv) {
     if (l.o.handshakes) return storm_main(&l);
     l.source = (struct request_source){.random_state = l.o.seed * 0x9e3779b97f4a7c15u | 1,
                                        .keyspace = l.o.keyspace,
+                                       .zipf_exponent = l.o.zipf,
                                        .sequence = l.o.sequence,
                                        .first_round = l.o.sequence};
     l.lanes = calloc(l.o.connections, sizeof *l.lanes);
@@ -631,9 +636,12 @@ int main(int argc, char **argv) {
         else
             request_batch_init(&l.lanes[i].batch, l.o.commands, l.o.commands_len,
                                l.o.commands_len * l.o.pipeline, l.o.sends ? l.o.pipeline : 1);
+    for (unsigned i = 0; l.o.stagger && i < l.o.connections; i++)
+        l.lanes[i].window = i % l.lanes[i].batch.lines;
 
     watchdog_start(l.o.timeout_s);
-    struct net_options net = {.host = l.o.host,
+    struct net_options net = {.hosts = l.o.hosts,
+                              .hosts_len = l.o.hosts_len,
                               .port = l.o.port,
                               .connections = sockets,
                               .engine = l.o.engine,

@@ -69,11 +69,11 @@ static _Noreturn void die(const char *what, int error) {
     exit(2);
 }
 
-static int socket_open(const struct net_options *o, const struct addrinfo *to) {
+static int socket_open(const char *host, uint16_t port, const struct addrinfo *to) {
     int one = 1, fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0) die("socket", errno);
     if (connect(fd, to->ai_addr, to->ai_addrlen) != 0) {
-        fprintf(stderr, "load: connect to %s:%u: %s\n", o->host, o->port, strerror(errno));
+        fprintf(stderr, "load: connect to %s:%u: %s\n", host, port, strerror(errno));
         exit(2);
     }
     /* A reset instead of an orderly end: thousands of connections leave no TIME_WAIT behind. */
@@ -83,16 +83,17 @@ static int socket_open(const struct net_options *o, const struct addrinfo *to) {
     return fd;
 }
 
-int net_connect(const struct net_options *o) {
+int net_connect(const struct net_options *o, unsigned conn) {
+    const char *host = o->hosts[conn % o->hosts_len];
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *to;
     char port[8];
     snprintf(port, sizeof port, "%u", o->port);
-    int e = getaddrinfo(o->host, port, &hints, &to);
+    int e = getaddrinfo(host, port, &hints, &to);
     if (e) {
-        fprintf(stderr, "load: %s: %s\n", o->host, gai_strerror(e));
+        fprintf(stderr, "load: %s: %s\n", host, gai_strerror(e));
         exit(2);
     }
-    int fd = socket_open(o, to);
+    int fd = socket_open(host, o->port, to);
     freeaddrinfo(to);
     return fd;
 }
@@ -100,7 +101,7 @@ int net_connect(const struct net_options *o) {
 static void sockets_open(struct net *net) {
     for (unsigned i = 0; i < net->options.connections; i++) {
         struct net_socket *s = &net->sockets[i];
-        s->fd = net_connect(&net->options);
+        s->fd = net_connect(&net->options, i);
         if (net->options.tls && !tls_init(&s->tls, s->fd)) die("TLS handshake", EPROTO);
     }
 }

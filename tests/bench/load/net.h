@@ -15,7 +15,8 @@ typedef void net_receive(void *context, unsigned conn, const char *bytes, size_t
 enum net_engine { NET_AUTO, NET_URING, NET_EPOLL };
 
 struct net_options {
-    const char *host;
+    const char *const *hosts; /* connections take turns among them */
+    unsigned hosts_len;
     uint16_t port;
     unsigned connections;
     enum net_engine engine;
@@ -25,8 +26,8 @@ struct net_options {
     void *context; /* borrowed, for `receive` */
 };
 
-/* One blocking socket to the host and port; ends the program with a message when that fails. */
-int net_connect(const struct net_options *options);
+/* One blocking socket for connection `conn`; ends the program with a message when that fails. */
+int net_connect(const struct net_options *options, unsigned conn);
 
 /* Connects all; ends the program with a message when that fails. */
 void net_open(struct net **out, const struct net_options *options);

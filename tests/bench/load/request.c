@@ -14,7 +14,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ZIPF_EXPONENT 0.99
 #define NTH_PRIME     2654435761
 #define SCATTER_PRIME 2305843009213693951 /* 2^61 - 1: greater than any keyspace */
 
@@ -217,9 +216,9 @@ static uint64_t random_next(struct request_source *s) {
 /* Inverts the continuous form of the distribution. The ranks are then scattered over the keyspace, so that
  * popular keys were not stored one after the other. */
 static uint64_t zipf_next(struct request_source *s) {
-    if (s->zipf_range == 0) s->zipf_range = pow((double)s->keyspace + 1, 1 - ZIPF_EXPONENT) - 1;
+    if (s->zipf_range == 0) s->zipf_range = pow((double)s->keyspace + 1, 1 - s->zipf_exponent) - 1;
     double uniform = (double)(random_next(s) >> 11) * 0x1p-53;
-    uint64_t rank = (uint64_t)pow(1 + uniform * s->zipf_range, 1 / (1 - ZIPF_EXPONENT));
+    uint64_t rank = (uint64_t)pow(1 + uniform * s->zipf_range, 1 / (1 - s->zipf_exponent));
     return (uint64_t)((__uint128_t)rank * SCATTER_PRIME % s->keyspace);
 }
 

@@ -11,6 +11,7 @@ struct request_source {
     uint64_t sequence;     /* next value of __seq__ */
     uint64_t first_round;  /* where __nth__ begins */
     uint64_t requests;     /* refreshed so far */
+    double zipf_exponent;  /* must not be 1 */
     double zipf_range;     /* derived from the keyspace at the first __zipf__; 0 until then */
     uint64_t keyspace;     /* __rand__ is uniform below this, __seq__ wraps there */
 };
@@ -47,7 +48,7 @@ struct request_batch {
 /* Renders `slots` requests, taking turns among the `n` command lines (borrowed), each for `turn` requests.
  * Words are split at spaces, double quotes keep spaces together, \" is a quote and \xHH a byte. Placeholders:
  *   __rand__           12 digits, uniform below the keyspace
- *   __zipf__           12 digits below the keyspace, by Zipf's law with exponent 0.99
+ *   __zipf__           12 digits below the keyspace, by Zipf's law
  *   __seq__            12 digits, counting up
  *   __again__          12 digits, the number drawn just before for the same connection
  *   __nth:M__          6 digits below M, the same in one round of the command lines. M rounds in a row have

@@ -73,6 +73,20 @@ static bool schedstat_read(pid_t pid, pid_t tid, uint64_t *ns) {
     return ok;
 }
 
+/* How often the thread has gone to sleep. */
+static int64_t wakeups_read(pid_t pid, pid_t tid) {
+    static const char field[] = "voluntary_ctxt_switches:";
+    char path[64], line[128];
+    int64_t count = 0;
+    snprintf(path, sizeof path, "/proc/%d/task/%d/status", (int)pid, (int)tid);
+    FILE *f = fopen(path, "re");
+    if (!f) return 0;
+    while (fgets(line, sizeof line, f))
+        if (strncmp(line, field, strlen(field)) == 0) count = strtoll(line + strlen(field), NULL, 10);
+    fclose(f);
+    return count;
+}
+
 bool stat_cpu_add(pid_t pid, struct stat_cpu *out) {
     clockid_t clock;
     struct timespec t;
@@ -88,6 +102,7 @@ bool stat_cpu_add(pid_t pid, struct stat_cpu *out) {
         if (tid <= 0 || !schedstat_read(pid, tid, &ns)) continue; /* a thread may end meanwhile */
         out->threads_ns += ns;
         out->threads_running++;
+        out->wakeups += wakeups_read(pid, tid);
         if (tid == pid) out->main_ns += ns;
     }
     closedir(dir);

@@ -23,6 +23,7 @@ struct stat_cpu {
     uint64_t threads_ns;      /* sum of the living threads' schedstat */
     uint64_t main_ns;         /* the main thread's schedstat */
     unsigned threads_running; /* living threads */
+    int64_t wakeups;          /* of the threads that exist now */
 };
 
 /* Monotonic time. */

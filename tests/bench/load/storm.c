@@ -46,7 +46,7 @@ static SSL *prepare(void) {
 static void begin(int epoll_fd, const struct net_options *to, SSL *ssl) {
     char *hello = NULL;
     long len = BIO_get_mem_data(SSL_get_wbio(ssl), &hello);
-    int fd = net_connect(to);
+    int fd = net_connect(to, 0);
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = ssl};
     need(write(fd, hello, (size_t)len) == len && SSL_set_fd(ssl, fd) == 1);
     need(fcntl(fd, F_SETFL, O_NONBLOCK) == 0 && epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd, &event) == 0);
