@@ -1,4 +1,4 @@
-"""Starts a deployment with `torc-ctl up`, for the programs that measure through its address."""
+"""Starts deployments, for the programs that measure through their addresses."""
 
 import contextlib
 import pathlib
@@ -7,8 +7,8 @@ import tempfile
 from typing import NamedTuple
 
 import benchlib as b
-from lib import ports
-from lib.file_deployment import running_in
+from lib import Sandbox, ports, wait_until
+from lib.file_deployment import FileDeployment, running_in
 
 # What `up` writes on one core, but on loopback and with free ports.
 FILE = """machines: [127.0.0.1]
@@ -36,6 +36,17 @@ class Address(NamedTuple):
     pids: tuple[int, ...]  # the first one has the port
     shards: int = 0  # 0 for a peer
     server_port: int = 0  # of the first shard
+    roles: tuple[str, ...] = ("server",)  # of each process: proxy, server, sentinel or ctl
+    hosts: tuple[str, ...] = ("127.0.0.1",)
+
+
+def resident_bytes(address: Address) -> int:
+    """Of all its processes. The memory that they share, and the code of each program, count once."""
+    def kb(pid: int, file: str, field: str) -> int:
+        return int(pathlib.Path(f"/proc/{pid}/{file}").read_text("utf-8").partition(f"\n{field}:")[2].split()[0])
+
+    code = {role: kb(pid, "status", "RssFile") for pid, role in zip(address.pids, address.roles, strict=True)}
+    return 1024 * (sum(code.values()) + sum(kb(pid, "status", "RssAnon") + kb(pid, "smaps_rollup", "Pss_Shmem") for pid in address.pids))
 
 
 def share_priority(pids: list[int]) -> None:
@@ -44,6 +55,15 @@ def share_priority(pids: list[int]) -> None:
         nice = pathlib.Path("/proc/self/autogroup").read_text("ascii").split()[-1]
         for pid in pids:
             pathlib.Path(f"/proc/{pid}/autogroup").write_text(nice, "ascii")
+
+
+def processes_in(*folders: pathlib.Path) -> dict[int, str]:
+    """The role of each process that `up` runs in these folders, with a proxy first."""
+    roles = {}
+    for pids in map(running_in, folders):
+        parent = int(pathlib.Path(f"/proc/{pids['proxy']}/stat").read_text("ascii").split()[3])
+        roles |= {pids["proxy"]: "proxy", **{pid: name.partition("-")[0] for name, pid in pids.items()}, parent: "ctl"}
+    return roles
 
 
 def start_deployment(stack: contextlib.ExitStack, build: str, title: str, shards: int, colocates: bool = True,
@@ -63,7 +83,37 @@ def start_deployment(stack: contextlib.ExitStack, build: str, title: str, shards
     ctl("up", "--detach", "--timeout", "60")
     if not colocates:
         ctl("colocate", "off")
-    pids = running_in(folder)
-    parent = int(pathlib.Path(f"/proc/{pids['proxy']}/stat").read_text("ascii").split()[3])
-    share_priority([*pids.values(), parent])
-    return Address(title, claimed[0], (pids.pop("proxy"), *pids.values(), parent), shards, claimed[4])
+    roles = processes_in(folder)
+    share_priority(list(roles))
+    return Address(title, claimed[0], tuple(roles), shards, claimed[4], tuple(roles.values()))
+
+
+def open_sandbox(stack: contextlib.ExitStack, build: str) -> Sandbox:
+    return stack.enter_context(Sandbox(stack.enter_context(tempfile.TemporaryDirectory(prefix="machines-", dir=b.build_dir())), build))
+
+
+def start_machines(sandbox: Sandbox, title: str) -> Address:
+    """One shard on three loopback addresses, each with a server, a sentinel and a proxy."""
+    deployment = FileDeployment(sandbox, password=None, shards=1, replicas=2, options={"save": '""', "appendonly": "no"},
+                                proxy_options={"threads": 1})
+    del deployment.settings["down-after-milliseconds"]  # the users' default instead of the tests'
+    deployment.write()
+    deployment.up()
+    wait_until(lambda: deployment[0].ctl("check", check=False).returncode == 0, "the three machines are healthy")
+    roles = processes_in(*(machine.folder for machine in deployment.machines))
+    share_priority(list(roles))
+    return Address(title, deployment.settings["ports"]["proxy"], tuple(roles), 1, roles=tuple(roles.values()),
+                   hosts=tuple(machine.host for machine in deployment.machines))
+
+
+def start_replicated_peer(sandbox: Sandbox, kind: str) -> Address:
+    """A primary, two replicas and three sentinels. Clients talk to the primary."""
+    program = b.binary_of(kind)
+    primary = sandbox.server(program=program)
+    replicas = [sandbox.server("--replicaof", primary.host, primary.port, program=program) for _ in range(2)]
+    wait_until(lambda: all(replica.follows(primary) for replica in replicas), "the replicas are in sync")
+    sentinels = [sandbox.sentinel(program=program, config=[f"sentinel monitor main {primary.host} {primary.port} 2"]) for _ in range(3)]
+    wait_until(lambda: all(sentinel.info("sentinel")["master0"].items() >= {"slaves": 2, "sentinels": 3}.items() for sentinel in sentinels),
+               "the sentinels know the replicas and each other")
+    return Address(b.TITLES[kind], primary.port, tuple(node.pid for node in (primary, *replicas, *sentinels)),
+                   roles=3 * ("server",) + 3 * ("sentinel",))

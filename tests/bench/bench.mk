@@ -18,6 +18,7 @@ bench-files: ## bytes written, disk space and starts of a session store, beside 
 bench-floor: ## CPU above ok_server's, beside both peers, and the cost of hash slots
 bench-limits: ## what a rate limit costs, beside INCR and the peers' scripts
 bench-migration: ## moving a third of five million keys, beside both peers
+bench-mixes: ## five mixes from public sources, on a server, shards and three machines
 bench-persistence: ## what durability costs, beside both peers and the disk's own rate
 bench-proxy: ## the proxy beside nutcracker, and transactions (BASELINE=another build)
 bench-queues: ## job queues through the proxy, beside the same work with a hash tag
@@ -32,8 +33,8 @@ bench-workloads: ## a session store, a leaderboard and a cache, beside both peer
 bench bench-applications: BENCH_LISTS := applications
 bench-disk bench-search: BENCH_LISTS = $@
 
-bench bench-commands bench-floor bench-limits bench-migration bench-persistence bench-replication bench-search \
-    bench-workloads: BENCH_PEERS := redis8 valkey
+bench bench-commands bench-floor bench-limits bench-migration bench-mixes bench-persistence bench-replication \
+    bench-search bench-workloads: BENCH_PEERS := redis8 valkey
 bench-applications bench-evictions bench-files bench-queues: BENCH_PEERS := redis8
 bench-disk: BENCH_PEERS := kvrocks
 

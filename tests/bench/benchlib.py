@@ -209,6 +209,15 @@ class Server:
         self.stop()
 
 
+class NamedServer(Server):
+    """Any RESP server, from its path and arguments. In them, {port} stands for the port."""
+
+    def __init__(self, title: str, words: list[str]) -> None:  # pylint: disable=super-init-not-called
+        self.title, self.port = title, free_port()
+        self.folder = tempfile.mkdtemp(prefix="server-", dir=build_dir())
+        self.launch([word.replace("{port}", str(self.port)) for word in words])
+
+
 def tls_options(folder: str) -> list[str]:
     """Makes a certificate in `folder`; returns the options of a server that shows it and asks for none."""
     cert, key = os.path.join(folder, "server.crt"), os.path.join(folder, "server.key")
@@ -270,7 +279,7 @@ def load_build():
 
 
 def load(server, commands, core=None, **options):
-    """Runs the load generator against a server; returns its report. Raises on any problem in the run."""
+    """Runs the load generator against a server; returns its report. Raises on any problem in the run. A tuple repeats its option."""
     if isinstance(commands, str):
         commands = [commands]
     arguments = [LOAD_BINARY]
@@ -279,7 +288,7 @@ def load(server, commands, core=None, **options):
     for command in commands:
         arguments += ["--command", command]
     for name, value in options.items():
-        arguments += ["--" + name.replace("_", "-"), str(value)]
+        arguments += ["--%s=%s" % (name.replace("_", "-"), one) for one in (value if isinstance(value, tuple) else [value])]
     pin = (lambda: os.sched_setaffinity(0, {core})) if core is not None else None
     run = subprocess.run(arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE, preexec_fn=pin)
     who = server.title if server is not None else "the probe"
