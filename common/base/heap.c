@@ -34,6 +34,7 @@ size_t heap_ready_taken(void) {
 #include <stdio.h>
 
 #define REGION      ((size_t)256 << 20)
+#define SMALL_HEAP  ((size_t)4 << 20) /* of growth; the TLB covers that much in small pages */
 #define AHEAD_SHARE 8
 #define AHEAD_MAX   ((size_t)16 << 20)
 
@@ -63,6 +64,7 @@ static void unlock(void) {
 }
 
 static size_t wanted_ahead(void) {
+    if (heap.taken <= SMALL_HEAP) return 0;
     size_t ahead = heap.resting ? 0 : heap.taken / AHEAD_SHARE;
     if (ahead > heap.ahead_max) ahead = heap.ahead_max;
     return ahead < MEM_HUGE_PAGE ? MEM_HUGE_PAGE : ahead;
@@ -129,7 +131,6 @@ bool heap_grow_ahead(void) {
         return false;
     }
     mem_part_large();
-    heap_prepare_pages();
     return true;
 }
 

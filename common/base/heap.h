@@ -14,8 +14,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* What the calling thread allocates comes from ready pages from now on, where there are any; the first are
- * made here. Once is enough. False: the allocator does not take them (MALLOC_CONF may forbid it), and grows
+/* What the calling thread allocates comes from ready pages from now on, where there are any.
+ * Once is enough. False: the allocator does not take them (MALLOC_CONF may forbid it), and grows
  * as it does by itself; so it is in builds without jemalloc, which return true. */
 bool heap_grow_ahead(void);
 
@@ -25,8 +25,8 @@ static inline bool heap_wants_pages(void) {
     return __atomic_load_n(&heap_hungry, __ATOMIC_RELAXED);
 }
 
-/* Makes pages ready until there are enough: an eighth of the heap, from 2 to 16 MiB. Takes some ms for each;
- * any thread may. */
+/* Makes pages ready until there are enough: an eighth of the heap, from 2 to 16 MiB, and none while the
+ * heap is small. Takes some ms for each; any thread may. */
 void heap_prepare_pages(void);
 
 /* Call once per second. From now on at most `ahead_max` bytes are kept ready, and only one page while the

@@ -39,6 +39,12 @@ static void a_growing_heap_takes_ready_pages(void **state) {
 #endif
     heap_grow_ahead();
     heap_grow_ahead(); /* once is enough */
+    char *few[3 * MIB / PIECE];
+    for (size_t i = 0; i < 3 * MIB / PIECE; i++)
+        few[i] = mem_alloc(PIECE);
+    assert_false(heap_wants_pages() || heap_ready_taken()); /* a small heap has no huge page */
+    for (size_t i = 0; i < 3 * MIB / PIECE; i++)
+        mem_free(few[i]);
     char **first = mem_alloc(COUNT * sizeof(*first)), **second = mem_alloc(COUNT * sizeof(*second));
     assert_true(grow(first, true) > 200 * MIB);
     assert_true(grow(second, false) <= 16 * MIB); /* what was ready already */
