@@ -20,6 +20,8 @@
 #define FAST_GROWTH_UNITS UNITS_OF_MIB(1) /* within a second */
 #define AHEAD_SHARE       16
 #define AHEAD_MAX_UNITS   UNITS_OF_MIB(16)
+/* A small pool gets no huge pages. The TLB covers most of it, and its untouched pages cost nothing. */
+#define SMALL_POOL_UNITS UNITS_OF_MIB(16)
 /* A large pool keeps a reserve, so that it gets huge pages even if it grows slowly. */
 #define LARGE_POOL_UNITS UNITS_OF_MIB(512)
 #define RESERVE_SHARE    128
@@ -151,10 +153,10 @@ size_t slab_pool_active_bytes(const struct slab_pool *pool) {
 /* --- fresh memory --- */
 
 static size_t units_wanted_ahead(const struct slab_pool *pool) {
+    if (pool->active_units < SMALL_POOL_UNITS) return 0;
     if (pool->active_units < pool->active_units_aged + FAST_GROWTH_UNITS)
         return pool->active_units >= LARGE_POOL_UNITS ? SLAB_CHUNK_UNITS / 2 : 0;
     size_t units = pool->active_units / AHEAD_SHARE;
-    if (units < SLAB_CHUNK_UNITS) return SLAB_CHUNK_UNITS;
     return units < AHEAD_MAX_UNITS ? units : AHEAD_MAX_UNITS;
 }
 

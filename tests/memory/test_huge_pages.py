@@ -35,6 +35,16 @@ def test_no_mapping_is_left_to_the_kernels_setting(sandbox):
         assert advice(node) - {"hg"} == {"nh"}, node.name
 
 
+def test_a_small_server_has_no_huge_page(sandbox):
+    server = sandbox.server()
+    server.run("DEBUG", "POPULATE", 20000, "key", 200)
+    server.run("SAVE")
+    assert advice(server) == {"nh"}
+    mappings = pathlib.Path(f"/proc/{server.pid}/smaps").read_text(encoding="utf-8")
+    found = re.findall(r"^AnonHugePages: +(\d+).*?^VmFlags:([^\n]*)", mappings, re.M | re.S)
+    assert {size for size, flags in found if "nh" in flags} == {"0"}
+
+
 def test_a_large_table_asks_for_huge_pages(sandbox):
     server = sandbox.server()
     server.run("DEBUG", "POPULATE", 400000)

@@ -225,7 +225,7 @@ static void memory_in_steady_use_stays(void **state) {
 
 static void a_growing_pool_uses_prepared_chunks(void **state) {
     struct slab_pool *pool = account.slabs;
-    struct object *few = create_all(100, 64);
+    struct object *few = create_all(15300, 1024);
     assert_false(slab_pool_wants_chunks(pool));
     struct object *many = create_all(1100, 1024);
     assert_true(slab_pool_wants_chunks(pool));
@@ -243,7 +243,7 @@ static void a_growing_pool_uses_prepared_chunks(void **state) {
     assert_int_equal(usage().idle, 0);
     destroy(&before);
     destroy(&after);
-    destroy_all(few, 100);
+    destroy_all(few, 15300);
     destroy_all(many, 1100);
 }
 
