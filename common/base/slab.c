@@ -8,6 +8,11 @@
  * That one is nearly full and still in the cache, and sparse slabs get time to drain. The object freed last
  * is kept aside for the next allocation, so replacing one key with another changes no slab.
  *
+ * Each class has a slab that is partly unused. For values of many sizes that would be 15 MB, however few they
+ * are. So the classes above SLAB_FINE_MAX form groups, and the largest of each group is the *host*. The
+ * others put their objects into the host's slabs, until that padding costs about as much as slabs of their
+ * own.
+ *
  * Only the pool's thread changes slabs. Another thread that frees an object (the reaper's helper, above all)
  * chains it to the slab's `remote` word with one compare-and-swap. The pool's thread later takes the whole
  * chain at once, so its work grows with the number of slabs, not of objects. Until then the objects count as
@@ -22,6 +27,8 @@
 #define CLASSES_PER_DOUBLING 64
 #define TIGHT_CLASSES        (SLAB_TIGHT_MAX / 8) /* those that only tight objects use */
 #define COLLECT_SLABS        16                   /* before a new slab is made */
+#define GROUP_CLASSES        8
+#define PADDING_SLABS        2 /* a class that is alone in its group loses at most so many to padding */
 #define SHARED_POOL_ID       1
 
 /* --- size classes --- */
@@ -33,6 +40,11 @@ static inline unsigned class_of(size_t size) {
     unsigned high = 63 - (unsigned)__builtin_clzl(size - 1);
     return TIGHT_CLASSES + (high - 9) * CLASSES_PER_DOUBLING + (unsigned)((size - 1) >> (high - 6));
 }
+
+static inline unsigned host_of(unsigned size_class) {
+    return size_class > class_of(SLAB_FINE_MAX) ? size_class | (GROUP_CLASSES - 1) : size_class;
+}
+_Static_assert(SLAB_CLASSES % GROUP_CLASSES == 0, "the last class is a host");
 
 /* The shortest slab whose tail is at most that share of it, or else the best. */
 static uint8_t units_for(size_t stride, size_t tail_share) {
@@ -59,6 +71,11 @@ void slab_classes_init(struct slab_pool *pool) {
         list_init(&c->partial);
     }
     must(size == SLAB_MAX);
+    for (unsigned i = 0; i < SLAB_CLASSES; i++) {
+        struct slab_class *c = &pool->classes[i];
+        size_t padding = pool->classes[host_of(i)].size - c->size;
+        if (padding) c->host_used_max = (uint16_t)(PADDING_SLABS * SLAB_UNIT * c->units_short / padding);
+    }
 }
 
 /* --- chains of free objects --- */
@@ -197,8 +214,16 @@ __attribute__((noinline)) static struct slab *replace_current(struct slab_pool *
     return c->current;
 }
 
-static inline void *take(struct slab_pool *pool, unsigned size_class) {
-    struct slab_class *c = &pool->classes[size_class];
+/* The class whose slabs get the next object of this size. */
+static inline struct slab_class *serving_class(struct slab_pool *pool, size_t class_size) {
+    if (likely(class_size <= SLAB_FINE_MAX)) return &pool->classes[class_of(class_size)];
+    struct slab_class *c = &pool->classes[class_of(class_size)],
+                      *host = &pool->classes[host_of(class_of(class_size))];
+    return c->capacity == 0 && host->used < c->host_used_max ? host : c;
+}
+
+static inline void *take(struct slab_pool *pool, size_t class_size) {
+    struct slab_class *c = serving_class(pool, class_size);
     if (c->recent) {
         void *recent = c->recent;
         c->recent = NULL;
@@ -235,8 +260,8 @@ static void unlock_shared(void) {
     __atomic_clear(&shared.locked, __ATOMIC_RELEASE);
 }
 
-__attribute__((noinline)) static void *take_shared(unsigned size_class) {
-    void *object = take(lock_shared(), size_class);
+__attribute__((noinline)) static void *take_shared(size_t class_size) {
+    void *object = take(lock_shared(), class_size);
     unlock_shared();
     return object;
 }
@@ -303,8 +328,7 @@ void slab_batch_frees(void (*work)(void *arg), void *arg) {
 static inline __attribute__((always_inline)) void *alloc_in_class(size_t size, size_t class_size) {
     struct mem_account *account = mem_account_current();
     account->used += (int64_t)class_size;
-    void *object = likely(account->slabs) ? take(account->slabs, class_of(class_size))
-                                          : take_shared(class_of(class_size));
+    void *object = likely(account->slabs) ? take(account->slabs, class_size) : take_shared(class_size);
     SLAB_EXPOSE(object, size ? size : 1);
     return object;
 }
@@ -326,7 +350,8 @@ static inline __attribute__((always_inline)) void free_in_class(void *ptr, size_
     (void)*(volatile char *)ptr; /* so that ASan reports a double free */
 #endif
     struct slab *slab = slab_of(ptr);
-    must(slab->size_class == class_of(class_size));
+    must(likely(slab->size_class == class_of(class_size)) ||
+         slab->size_class == host_of(class_of(class_size)));
     SLAB_POISON(ptr, slab_good_size(class_size));
     struct mem_account *account = mem_account_current();
     account->used -= (int64_t)class_size;

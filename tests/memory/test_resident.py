@@ -70,6 +70,14 @@ def test_memory_returns_after_values_shrank(sandbox):
     m.wait_until_tight()
 
 
+def test_a_few_values_of_many_sizes_take_little_more_than_their_bytes(sandbox):
+    m = Measured(sandbox)
+    sizes = [round(1000 * 1.002 ** i) for i in range(2000)]
+    for size in sizes:
+        m.client.set(size, bytes(size))
+    wait_until(lambda: m.rss() < m.empty + sum(sizes) + 5 * MB, "the prepared pages are released", 30, 0.1)
+
+
 def test_a_large_value_returns_what_its_table_prepared_for_growth(sandbox):
     """Its buckets take 3 MB, the last of them in a huge page, and another huge page is prepared."""
     m = Measured(sandbox)

@@ -92,6 +92,14 @@ static void keep_one_of(struct object *all, size_t count, unsigned share) {
         if (rng_below(&rng, share)) destroy(&all[i]);
 }
 
+/* The bytes that objects lose because they are in their hosts' slabs. */
+static size_t padding_of(const struct object *all, size_t count) {
+    size_t bytes = 0;
+    for (size_t i = 0; i < count; i++)
+        bytes += account.slabs->classes[slab_of(all[i].ptr)->size_class].size - slab_good_size(all[i].size);
+    return bytes;
+}
+
 static void plan(void) {
     slab_pool_plan_begin(account.slabs);
     while (slab_pool_plan_step(account.slabs)) {
@@ -148,12 +156,33 @@ static void slabs_waste_little(void **state) {
     for (size_t i = 0; i < sizeof(sizes) / sizeof(*sizes); i++) {
         size_t count = 16 * MIB / sizes[i];
         struct object *all = create_all(count, sizes[i]);
-        assert_int_equal(usage().allocated, account.used);
+        assert_int_equal(usage().allocated, (size_t)account.used + padding_of(all, count));
+        assert_true(padding_of(all, count) <= (size_t)account.used / 400);
         assert_true(usage().active <= count * (slab_good_size(sizes[i]) + SLAB_REDZONE) * 103 / 100);
         assert_int_equal(usage().reclaimable, 0);
         destroy_all(all, count);
         seconds_pass(3);
     }
+}
+
+static void rare_sizes_share_slabs(void **state) {
+    struct object *all = calloc(SLAB_CLASSES, sizeof(*all));
+    size_t count = 0;
+    for (size_t size = SLAB_FINE_MAX + 1; size <= SLAB_MAX; size = slab_good_size(size) + 1, count++)
+        create(&all[count], size, count);
+    assert_true(usage().active < 2 * (size_t)account.used);
+    destroy_all(all, count);
+}
+
+static void a_frequent_size_leaves_its_host(void **state) {
+    struct object *all = create_all(1000, 4100);
+    assert_true(padding_of(all, 100) > 0);
+    for (size_t i = 0; i < 1000; i++) {
+        destroy(&all[i]);
+        create(&all[i], 4100, i);
+    }
+    assert_int_equal(padding_of(all, 1000), 0);
+    destroy_all(all, 1000);
 }
 
 static void gaps_open_and_close(void **state) {
@@ -397,6 +426,8 @@ int main(void) {
         IN_POOL(classes_are_close_and_aligned),
         IN_POOL(tight_objects_grow_and_shrink),
         IN_POOL(slabs_waste_little),
+        IN_POOL(rare_sizes_share_slabs),
+        IN_POOL(a_frequent_size_leaves_its_host),
         IN_POOL(gaps_open_and_close),
         IN_POOL(contents_survive_random_use),
         IN_POOL(idle_memory_returns_to_the_system),
