@@ -16,6 +16,7 @@ bench-evictions: ## evictions when large values displace small ones, beside Redi
 bench-failover: ## how long a group is without a primary that dies
 bench-files: ## bytes written, disk space and starts of a session store, beside Redis 8.8
 bench-floor: ## CPU above ok_server's, beside both peers, and the cost of hash slots
+bench-libraries: ## the memory of what real libraries write, beside both peers
 bench-limits: ## what a rate limit costs, beside INCR and the peers' scripts
 bench-migration: ## moving a third of five million keys, beside both peers
 bench-mixes: ## five mixes from public sources, on a server, shards and three machines
@@ -30,11 +31,11 @@ bench-sites: ## regional counters and writes at home, with sites 200 ms apart; n
 bench-watching: ## what sentinels spend on a thousand groups
 bench-workloads: ## a session store, a leaderboard and a cache, beside both peers
 
-bench bench-applications: BENCH_LISTS := applications
+bench bench-applications bench-libraries: BENCH_LISTS := applications
 bench-disk bench-search: BENCH_LISTS = $@
 
 bench bench-commands bench-floor bench-limits bench-migration bench-mixes bench-persistence bench-replication \
-    bench-search bench-workloads: BENCH_PEERS := redis8 valkey
+    bench-libraries bench-search bench-workloads: BENCH_PEERS := redis8 valkey
 bench-applications bench-evictions bench-files bench-queues: BENCH_PEERS := redis8
 bench-disk: BENCH_PEERS := kvrocks
 
@@ -44,6 +45,7 @@ bench-watching: BENCH_HELPERS := build/release/crowd
 
 bench: BENCH_SCRIPT := $(if $(ARGS),run,whole)
 bench-commands: BENCH_SCRIPT := all_commands
+bench-libraries: BENCH_SCRIPT := library_memory
 bench-site-links: BENCH_SCRIPT := site_links.py
 
 bench: BENCH_THEN := tests/bench/publish
