@@ -2,6 +2,7 @@
 #include "common/connection/fieldsets.h"
 #include "common/connection/login.h"
 #include "server/keyspace/request/call.h"
+#include "server/net/commands.h"
 #include "server/net/net_int.h"
 
 struct slice net_password(const struct net *net) {

@@ -4,6 +4,7 @@
 #include "common/io/io_shm.h"
 #include "common/protocol/libraries.h"
 #include "server/keyspace/request/block.h"
+#include "server/net/commands.h"
 #include "server/net/net_int.h"
 
 void cmd_client_id(struct call *call) {

@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "server/keyspace/request/task.h"
+#include "server/net/commands.h"
 #include "server/net/net_int.h"
 
 #define LIST_AT_ONCE_MAX 100

@@ -1,4 +1,5 @@
 /* Small commands of a connection, and the table of all that net binds. */
+#include "server/net/commands.h"
 #include "commands/command_ids.h"
 #include "server/commands/support/help.h"
 #include "server/keyspace/request/call.h"
