@@ -131,6 +131,52 @@ def test_requests_on_a_hot_key_share_a_batch(sandbox):
     assert count(shards.c, "transaction_batches") < 10
 
 
+def test_participants_are_prepared_at_once(sandbox):
+    """b locks its key although a is silent, but does not keep it locked."""
+    shards = Shards(sandbox)
+    connection = shards.coordinator()
+    assert multi(connection, *shards.increments) == [1, 1, 1]
+    with shards.a.paused():
+        send_multi(connection, shards.increments)
+        wait_until(lambda: count(shards.b, "transaction_prepares") == 2, "b has been prepared")
+        assert shards.b.run("INCR", shards.keys[1]) == 2
+    assert connection.read() == [2, 3, 2]
+    assert shards.settled_values() == [2, 3, 2]
+
+
+def test_a_transaction_that_waits_holds_no_later_lock(sandbox):
+    """The transaction after it expects to wait too, and so is not aborted."""
+    shards = Shards(sandbox)
+    connection = shards.coordinator()
+    multi(connection, *shards.increments)
+    for n, batches in ((2, 3), (3, 4)):
+        shards.a.run("CLIENT", "PAUSE", 60000, "WRITE")
+        send_multi(connection, shards.increments)
+        wait_until(lambda b=batches: count(shards.c, "transaction_batches") == b, "it waits at a")
+        assert shards.b.run("GET", shards.keys[1]) == str(n - 1)
+        shards.a.run("CLIENT", "UNPAUSE")
+        assert connection.read() == [n, n, n]
+    assert count(shards.c, "transaction_retries") == 1
+
+
+@pytest.mark.parametrize("old", ["", "a", "b", "c"])
+def test_two_coordinators_compete_for_hot_keys(sandbox, latest_release, old):
+    """Both need a and b. One shard may run the last release."""
+    deployment = Deployment(sandbox, dict.fromkeys("abcd", 1), use_ctl=True, tolerant=True, server_options=CLUSTER_MODE)
+    if old:
+        deployment.groups[old][0].program = latest_release / "torc-server"
+    deployment.start(replicate=False)
+    a, b, c, d = (key_on(deployment, group) for group in "abcd")
+    script = "return {redis.call('INCR', KEYS[1]), redis.call('INCR', KEYS[2])}"
+    clients = [(deployment.proxy.connect(), last) for last in (c, d) * 3]
+    for first in range(1, 600, 6):
+        for client, last in clients:
+            client.send("EVAL", script, 3, a, b, last)
+        assert sorted(client.read() for client, _ in clients) == [[n, n] for n in range(first, first + 6)]
+    assert not any(count(server, "transactions_failed") for server in deployment.servers)
+    assert sum(count(server, "transaction_retries") for server in deployment.servers) <= (0 if old == "a" else 600)
+
+
 def test_equal_pops_share_a_batch(sandbox):
     """Each client gets an element of its own, in the order of the keys, and none is taken for a client that has left."""
     shards = Shards(sandbox)

@@ -239,6 +239,7 @@ void batch_take_conditions(struct batch *b, size_t shard, struct slice body) {
     b->shards[shard].answers_questions = fields_number(&in, 1);
     enum link_span span = (enum link_span)fields_number(&in, LINKS_ANYWHERE);
     if (span > b->link_span) b->link_span = span;
+    b->shards[shard].link->is_uncontended = fields_number(&in, 1);
 }
 
 /* `shard` is shard_count for the coordinator. */

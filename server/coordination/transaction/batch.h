@@ -12,7 +12,7 @@
 /* Up to BATCH_LOADING, a batch may still be aborted. */
 enum batch_stage {
     BATCH_FORMING,
-    BATCH_PREPARING,  /* awaits the vote of shards[voted] */
+    BATCH_PREPARING,  /* awaits votes */
     BATCH_QUEUED,     /* awaits the coordinator's own keys */
     BATCH_ASKING,     /* awaits the answers to its calls, with its own keys locked */
     BATCH_LOADING,    /* loads borrowed values, with its own keys locked */
@@ -31,7 +31,8 @@ struct batch_shard {
     uint64_t bundles_clock; /* in its vote; 0: it has no part in the bundle */
     struct buf positions;   /* for that part */
     struct buf replies;     /* the body of its APPLIED, if the batch has receipts */
-    bool keeps_traces, confirmed;
+    bool is_trying;         /* its PREPARE must not wait, and it has not answered anything yet */
+    bool has_voted, keeps_traces, confirmed;
     bool answers_questions, is_asked;
 };
 
@@ -68,6 +69,7 @@ struct batch {
     enum lock_values own_values;
     struct lock_request turn;
     struct safe_wait safe;
+    size_t prepared; /* the first so many shards have been sent PREPARE */
     size_t voted, shard_count;
     struct batch_shard shards[];
 };

@@ -1,6 +1,6 @@
 /* The life of a batch (batch.h):
  *
- *      FORMING ─► PREPARING, one participant after another ─► QUEUED ─► LOADING ─► EXECUTING
+ *      FORMING ─► PREPARING, at once or in their order ─────► QUEUED ─► LOADING ─► EXECUTING
  *                     └──────── ABORT; each request fails, or is tried again ◄─┘        │ the commit point
  *                                                                                       ▼
  *      a successor, for each commit record ───────────► SECURING ─► COMMITTING ─► replies ─► FORGETTING
@@ -140,7 +140,7 @@ static void end(struct batch *b) {
 
 static void abort_batch(struct batch *b) {
     must(may_abort(b) && !has_commit_record(b));
-    for (size_t i = 0; b->stage != BATCH_FORMING && i < b->shard_count && i <= b->voted; i++)
+    for (size_t i = 0; i < b->prepared; i++)
         if (!b->shards[i].confirmed) send_to(b, i, MESSAGE_ABORT, slice_of(b->is_repeated ? "1" : ""));
     end(b);
 }
@@ -485,8 +485,19 @@ void coordinator_work(struct coordinator *c) {
 
 /* --- the first phase --- */
 
+/* A request with very many keys loses its reservations if it is aborted. */
+static bool may_try(const struct batch *b, size_t shard) {
+    if (shard + 1 == b->shard_count || !b->shards[shard].link->is_uncontended) return false;
+    BATCH_FOR_REQUESTS(r, b) {
+        if (r->has_met_conflict || work_extra_us(r->work)) return false;
+    }
+    return true;
+}
+
+/* Of the PREPAREs that leave together, only the last may wait. So no batch waits at one shard while it holds
+ * a lock at a later one. */
 static void prepare_next(struct batch *b) {
-    must(b->stage == BATCH_PREPARING && b->request_count > 0);
+    must(b->stage == BATCH_PREPARING && b->request_count > 0 && b->voted == b->prepared);
     if (b->voted == b->shard_count) {
         set_stage(b, BATCH_QUEUED);
         batch_collect_own_keys(b);
@@ -494,10 +505,29 @@ static void prepare_next(struct batch *b) {
         return;
     }
     struct buf body = {0};
-    if (b->read_only) b->shards[b->voted].prepared_us = elapsed_us(b->coordinator);
-    batch_put_prepare(b, b->voted, &body);
-    send_to(b, b->voted, MESSAGE_PREPARE, buf_slice(&body));
+    for (bool tries = true; tries; b->prepared++) {
+        struct batch_shard *to = &b->shards[b->prepared];
+        tries = to->is_trying = may_try(b, b->prepared);
+        if (b->read_only) to->prepared_us = elapsed_us(b->coordinator);
+        buf_clear(&body);
+        batch_put_prepare(b, b->prepared, &body);
+        shard_link_send(to->link, &(struct message){MESSAGE_PREPARE, tries ? MESSAGE_EPOCH_NO_WAIT : 0,
+                                                    buf_slice(&b->id), buf_slice(&body)});
+    }
     buf_deinit(&body);
+}
+
+static void retry(struct coordinator *c, struct txn_request *r);
+
+/* This happens only once to a request, so it need not wait for a tick. */
+static void retry_in_order(struct batch *b, size_t busy_shard) {
+    struct coordinator *c = b->coordinator;
+    const struct link *earlier = c->retries.prev;
+    b->shards[busy_shard].link->is_uncontended = false;
+    BATCH_FOR_REQUESTS(r, b) r->has_met_conflict = true;
+    abort_and_retry(b, SLICE(TIMEOUT_ERROR));
+    while (earlier->next != &c->retries)
+        retry(c, LIST_OWNER(earlier->next, struct txn_request, link));
 }
 
 static void take_retry(struct batch *b, const struct message *m) {
@@ -532,9 +562,9 @@ static bool take_budget(struct batch *b, size_t bytes) {
     return false;
 }
 
-static bool take_values(struct batch *b, struct slice body) {
+static bool take_values(struct batch *b, size_t shard, struct slice body) {
     if (!take_budget(b, body.len)) return false;
-    batch_take_values(b, b->voted, body);
+    batch_take_values(b, shard, body);
     return true;
 }
 
@@ -548,20 +578,27 @@ static void allow_for_work(struct batch *b) {
     }
 }
 
-static void take_vote(struct batch *b, const struct message *m) {
+static void take_vote(struct batch *b, size_t shard, const struct message *m) {
+    b->shards[shard].is_trying = false;
     switch (m->type) {
     case MESSAGE_VALUES:
         if (m->body.len == 0) allow_for_work(b);
-        if (!take_values(b, m->body)) break;
+        if (!take_values(b, shard, m->body)) break;
         if (first_request(b)->deadline_us < now_us(b->coordinator) + SUPPLY_US)
             first_request(b)->deadline_us = now_us(b->coordinator) + SUPPLY_US;
         break;
     case MESSAGE_VOTE:
-        if (!take_values(b, m->body)) break;
-        b->shards[b->voted++].vote_epoch = m->epoch;
-        prepare_next(b);
+        if (!take_values(b, shard, m->body)) break;
+        b->shards[shard].vote_epoch = m->epoch;
+        b->shards[shard].has_voted = true;
+        if (++b->voted == b->prepared) prepare_next(b);
         break;
-    case MESSAGE_CONDITIONS: batch_take_conditions(b, b->voted, m->body); break;
+    case MESSAGE_CONDITIONS:
+        batch_take_conditions(b, shard, m->body);
+        /* A shard that is always so slow would be taken for silent each time. */
+        if (now_us(b->coordinator) - b->since_us >= SPLIT_US) b->shards[shard].link->is_uncontended = false;
+        break;
+    case MESSAGE_BUSY: retry_in_order(b, shard); break;
     case MESSAGE_RETRY: take_retry(b, m); break;
     case MESSAGE_CHANGED: abort_because_watch_failed(b); break;
     case MESSAGE_REFUSED: take_refusal(b, m->body); break;
@@ -673,8 +710,15 @@ static void take_answers(struct batch *b, size_t shard, const struct message *m)
     }
 }
 
+/* The same for votes. */
+static size_t find_voter(const struct batch *b, const struct shard_link *link) {
+    for (size_t i = 0; b->stage == BATCH_PREPARING && i < b->prepared; i++)
+        if (!b->shards[i].has_voted && (link == NULL || b->shards[i].link == link)) return i;
+    return b->shard_count;
+}
+
 static bool awaits_vote(const struct batch *b, const struct shard_link *link) {
-    return b->stage == BATCH_PREPARING && b->shards[b->voted].link == link;
+    return find_voter(b, link) < b->shard_count;
 }
 
 void coordinator_take_answer(struct coordinator *c, const struct shard_link *link, const struct message *m) {
@@ -682,7 +726,7 @@ void coordinator_take_answer(struct coordinator *c, const struct shard_link *lin
     if (b == NULL) return;
     size_t shard = find_unconfirmed(b, link);
     if (awaits_vote(b, link)) {
-        take_vote(b, m);
+        take_vote(b, find_voter(b, link), m);
     } else if (find_asked(b, link) < b->shard_count) {
         take_answers(b, find_asked(b, link), m);
     } else if (shard < b->shard_count && m->type == MESSAGE_VALUES) {
@@ -700,7 +744,7 @@ void coordinator_lost_link(struct coordinator *c, const struct shard_link *link)
     LIST_FOR(at, next, &c->running) {
         struct batch *b = batch_at(at);
         size_t shard = find_unconfirmed(b, link);
-        for (size_t i = 0; i < b->voted; i++)
+        for (size_t i = 0; i < b->prepared; i++)
             if (b->shards[i].link == link) b->shards[i].prepared_us = 0;
         if (awaits_vote(b, link) && link->rejected)
             abort_and_fail(b, slice_of(link->error));
@@ -742,12 +786,15 @@ static void check_time(struct coordinator *c, struct batch *b) {
     if (b->since_us == 0) b->since_us = now_us(c);
     int64_t extra_us = first ? work_extra_us(first->work) : 0;
     int64_t age_us = now_us(c) - b->since_us - extra_us;
+    size_t voter = find_voter(b, NULL);
     if (b->stage == BATCH_QUEUED && lock_request_awaits_work(&b->turn)) allow_for_work(b);
     if (b->stage == BATCH_QUEUED && first->is_out_of_order &&
         key_list_has_lock(&b->own_keys, c->parts->keyspace)) {
         avoid_deadlock(b);
+    } else if (voter < b->shard_count && b->shards[voter].is_trying && age_us >= SPLIT_US) {
+        retry_in_order(b, voter); /* a silent shard must not keep the keys of later ones locked */
     } else if (b->stage == BATCH_PREPARING || b->stage == BATCH_QUEUED) {
-        const char *error = b->stage == BATCH_PREPARING ? b->shards[b->voted].link->error : "";
+        const char *error = b->stage == BATCH_PREPARING ? b->shards[voter].link->error : "";
         bool is_over = first->session == NULL || now_us(c) >= first->deadline_us;
         if (b->request_count == 1 ? is_over : age_us >= SPLIT_US)
             abort_and_fail(b, slice_of(*error ? error : TIMEOUT_ERROR));

@@ -36,7 +36,7 @@ static void reset(struct shard_link *link) {
     buf_deinit(&link->refusals);
     link->scanned = link->unanswered = 0;
     link->scan = (struct resp_scan){0};
-    link->logging_in = link->lost = false;
+    link->logging_in = link->lost = link->is_uncontended = false;
     link->stage = LINK_GREETING;
     link->pieces = 0;
     budget_book(link->links->parts->keyspace->budget, ACCOUNT_BUFFERS, &link->booked_bytes, 0);

@@ -42,6 +42,7 @@ struct shard_link {
     enum link_stage stage;
     size_t message_max;  /* as last learned; SIZE_MAX: the server takes pieces */
     uint64_t pieces;     /* sent on this connection */
+    bool is_uncontended; /* the latest vote on this connection has said that it did not wait */
     bool logging_in;     /* the next reply is that of AUTH */
     unsigned unanswered; /* commands without their +OK */
     int64_t asked_us;    /* since when there have been some */

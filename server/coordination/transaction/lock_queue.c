@@ -106,6 +106,7 @@ static void remove_waiter(struct lock_queue *q, struct lock_waiter *w) {
 void lock_queue_enter(struct lock_queue *q, struct lock_request *request) {
     must(request->waiter == NULL && (request->purpose != LOCK_TO_FINISH || request->key_count == 0));
     struct lock_waiter *w = request->waiter = add_waiter(q);
+    request->has_waited = false;
     w->request = request;
     w->epoch = primary_epoch(q);
     w->needs = (struct lock_needs){.keys = (struct txn_key *)request->keys, .key_count = request->key_count};
@@ -336,11 +337,15 @@ static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
     w->awaits_disk = w->awaits_work = false;
     if (w->epoch == 0 || w->epoch != primary_epoch(q)) {
         give_turn(q, w, LOCK_NOT_PRIMARY);
-    } else if (lock && txn_lock_is_idle(q->keyspace, lock)) {
+        return;
+    }
+    if (lock && txn_lock_is_idle(q->keyspace, lock)) {
         q->stats.stuck++;
         r->error = LOCK_STUCK_ERROR;
         give_turn(q, w, LOCK_REFUSED);
-    } else if (lock || (r->purpose == LOCK_TO_PREPARE && is_earmarked(q, r))) {
+        return;
+    }
+    if (lock || (r->purpose == LOCK_TO_PREPARE && is_earmarked(q, r))) {
         q->stats.request_waits += !w->counted;
         w->counted = w->awaits_work = true;
         if (w->values.large == NULL) fetch_release(&w->values); /* the lock's holder may need that budget */
@@ -352,10 +357,15 @@ static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
         q->polls = true;
     } else if (settle_values(w)) {
         give_turn(q, w, r->error ? LOCK_REFUSED : LOCK_GRANTED);
+        return;
     } else {
         w->awaits_disk = true;
         if (w->values.large == NULL) earmark(q, &w->needs); /* so many bits would stop most other requests */
     }
+    r->has_waited = true;
+    if (!r->never_waits) return;
+    q->scan_wanted = true; /* for the requests that its earmarks stop in this scan */
+    give_turn(q, w, LOCK_BUSY);
 }
 
 bool lock_request_awaits_work(const struct lock_request *request) {

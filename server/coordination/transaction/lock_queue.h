@@ -43,6 +43,7 @@ enum lock_values {
 enum lock_outcome {
     LOCK_GRANTED,
     LOCK_REFUSED,     /* see `error`; never for LOCK_TO_FINISH */
+    LOCK_BUSY,        /* it would have to wait; only with `never_waits` */
     LOCK_NOT_PRIMARY, /* the server is not the primary, or no longer in the same epoch */
 };
 
@@ -52,12 +53,14 @@ struct lock_request {
     const struct txn_key *keys; /* borrowed until the turn; a key may be named twice */
     size_t key_count;
     enum lock_values values; /* of those keys */
+    bool never_waits;
     /* Optional, for LOCK_TO_FINISH: names the values that it needs. */
     void (*name_values)(struct lock_request *request, struct fetch_pass *pass);
     /* Called once, between two commands and outside any unit. It may free the request. */
     void (*turn)(struct lock_request *request, enum lock_outcome outcome);
 
     const char *error;          /* during its turn: a needed lock is stuck, or a value cannot be read */
+    bool has_waited;            /* during its turn: something was in its way */
     struct lock_waiter *waiter; /* the queue's; NULL: it does not wait */
 };
 

@@ -1,7 +1,7 @@
 /* The messages between a coordinator and its participants.
  *
  *      coordinator                     participant
- *      PREPARE ──────────────────────► VALUES … CONDITIONS VOTE, or RETRY, CHANGED, REFUSED
+ *      PREPARE ──────────────────────► VALUES … CONDITIONS VOTE, or BUSY, RETRY, CHANGED, REFUSED
  *      QUESTIONS ────────────────────► ANSWERS, or RETRY, REFUSED
  *      BUNDLE, COMMIT ───────────────► APPLIED, or UNKNOWN
  *      ABORT ────────────────────────►
@@ -23,9 +23,10 @@ enum message_type {
     MESSAGE_VOTE = 'V', /* epoch: the participant's; body: the last such pairs */
     /* Body: the highest feature level that the vote promises to apply, the highest among the supplied values,
      * the participant's clock, the earliest deadline of its watched keys, bundles_clock, 1 because it keeps
-     * traces, 1 because it answers questions, and the link_span of its keys. Older servers neither send nor
-     * read it, and have the base level. */
+     * traces, 1 because it answers questions, the link_span of its keys, and 1 if it has not had to wait
+     * (missing up to release 0.5.0). Older servers neither send nor read it, and have the base level. */
     MESSAGE_CONDITIONS = 'F',
+    MESSAGE_BUSY = 'b',    /* nothing is locked, because it would have to wait: see MESSAGE_EPOCH_NO_WAIT */
     MESSAGE_RETRY = 'R',   /* nothing is locked, and a later attempt may work; body: an error reply */
     MESSAGE_CHANGED = 'W', /* nothing is locked, because a watched key has changed */
     MESSAGE_REFUSED = 'E', /* nothing is locked; body: an error reply */
@@ -56,6 +57,9 @@ enum message_type {
 
 /* The epoch of a RETRY whose cause is a reserved key (discovery.h). Older servers ignore it. */
 #define MESSAGE_EPOCH_RESERVED UINT32_MAX
+/* The epoch of a PREPARE that must not wait, because a later shard may hold its lock already. Older servers
+ * would wait, so see shard_link.is_uncontended. */
+#define MESSAGE_EPOCH_NO_WAIT 1
 
 #define MESSAGE_PIECE_BYTES ((size_t)256 << 10) /* well below the least proto-max-bulk-len */
 /* The reply to a command without messages, from a server that takes pieces. Older ones reply OK. */

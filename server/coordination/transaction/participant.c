@@ -71,6 +71,7 @@ struct job {
     /* PREPARE */
     uint64_t flags;          /* enum prepare_flags */
     unsigned supplied_level; /* the highest feature level among the values that it supplies */
+    bool never_waits;
     struct slice names, watchers;
     int64_t watched_deadline_ms;
     struct work_supply *supply;
@@ -212,6 +213,7 @@ static void await_turn(struct job *job, enum job_stage stage,
     if (stage == APPLYING) job->turn.name_values = name_values;
     if (stage == QUEUED) {
         job->turn.purpose = LOCK_TO_PREPARE;
+        job->turn.never_waits = job->never_waits;
         job->turn.keys = job->keys.keys;
         job->turn.key_count = job->keys.count;
         job->turn.values = job->flags & PREPARE_NO_VALUES         ? LOCK_NO_VALUES
@@ -286,6 +288,7 @@ static void tell_conditions(const struct job *job) {
     fields_put_number(&body, 1); /* it keeps traces */
     fields_put_number(&body, 1); /* it answers questions */
     fields_put_number(&body, key_list_link_span(&job->keys, job->participant->parts->keyspace));
+    fields_put_number(&body, !job->turn.has_waited);
     tell(job, MESSAGE_CONDITIONS, buf_slice(&body));
     buf_deinit(&body);
 }
@@ -362,6 +365,8 @@ static void on_prepare_turn(struct lock_request *request, enum lock_outcome outc
                                                     memory_use_is_gated(parts->keyspace, use));
     if (outcome == LOCK_NOT_PRIMARY)
         job_destroy(job);
+    else if (outcome == LOCK_BUSY)
+        answer_now(job, MESSAGE_BUSY, "");
     else if (kept_replies_have_applied(&job->participant->replies, job->id, job->names))
         answer_now(job, MESSAGE_REFUSED, HALF_APPLIED_ERROR);
     else if (error)
@@ -404,6 +409,7 @@ static bool check_homes(struct job *job) {
 void participant_prepare(struct participant *p, struct shard_peer *peer, const struct message *m) {
     if (map_get(&p->by_id, m->id) || lock_of(p, m->id)) return;
     struct job *job = job_create(p, peer, m->id, m->body);
+    job->never_waits = m->epoch == MESSAGE_EPOCH_NO_WAIT;
     job->flags = fields_number(&job->body, UINT64_MAX);
     job->watchers = fields_bytes(&job->body);
     job->names = kept_replies_take_names(&job->watchers);

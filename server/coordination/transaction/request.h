@@ -20,10 +20,11 @@ struct txn_request {
     const struct acl_user *user; /* only compared */
     struct request_name name;
     bool is_exec, is_pop;
-    bool alone;          /* it may not share a batch */
-    bool keeps_locks;    /* it only reads, and an attempt has outlasted its locks */
-    bool skipped;        /* its batch was executed without it */
-    struct buf watchers; /* tokens (admission.h) */
+    bool alone;            /* it may not share a batch */
+    bool keeps_locks;      /* it only reads, and an attempt has outlasted its locks */
+    bool has_met_conflict; /* so its participants are prepared one after another */
+    bool skipped;          /* its batch was executed without it */
+    struct buf watchers;   /* tokens (admission.h) */
     int64_t begun_us;
     int64_t deadline_us;          /* for its execution */
     int64_t extra_us;             /* that its proxy was asked to wait beyond request-timeout */
