@@ -91,6 +91,17 @@ def test_messages_are_checked(sandbox):
     assert shards.settled_values() == [0, 0, 0]
 
 
+def test_a_participant_sends_one_packet_for_each_phase(sandbox):
+    """Its answers wait for the append-only file, and the OK for the coordinator's command waits with them."""
+    shards = Shards(sandbox, options=("--appendonly", "yes"))
+    connection, observer, sends = shards.coordinator(), shards.a.connect(), []
+    for _ in range(100):
+        before = int(observer.info("total_writes_processed"))
+        multi(connection, *shards.increments)
+        sends.append(int(observer.info("total_writes_processed")) - before - 1)
+    assert sorted(sends)[len(sends) // 4] == 2  # sentinels and a slow disk add some
+
+
 def test_links_use_tls(sandbox):
     shards = Shards(sandbox, tls=Certificates(sandbox.folder / "certificates", "ec"))
     assert shards.deployment.proxy.client().msetnx(dict.fromkeys(shards.keys, 1))

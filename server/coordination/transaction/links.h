@@ -1,7 +1,7 @@
 /* Connections from this primary to the primaries of other groups, one for each group, opened when needed.
  *
  *      shard_link_send ─► outbox ── links_flush ─► CLUSTER TRANSACTION <deployment> <group> <messages>
- *      on_message ◄── links_receive ◄── input ◄─── +OK at once; answers later, as bulk strings (peers.h)
+ *      on_message ◄── links_receive ◄── input ◄─── +OK by the next tick; answers as bulk strings (peers.h)
  *
  * The messages of a turn leave together, and large ones in pieces. A link delivers its messages in order
  * until it is lost, and its owner hears of each loss. So a sender needs no timer of its own: it waits for the

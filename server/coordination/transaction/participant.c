@@ -74,6 +74,7 @@ struct job {
     bool never_waits;
     struct slice names, watchers;
     int64_t watched_deadline_ms;
+    struct buf conditions; /* leave together with the vote */
     struct work_supply *supply;
     uint64_t borrower; /* the request of the batch that `supply` is for */
 
@@ -147,6 +148,7 @@ static void job_destroy(struct job *job) {
     key_list_deinit(&job->keys);
     buf_deinit(&job->message);
     buf_deinit(&job->answer_body);
+    buf_deinit(&job->conditions);
     buf_deinit(&job->bundle_message);
     bundle_deinit(p->parts->pubsub, &job->bundle);
     budget_book(p->parts->keyspace->budget, ACCOUNT_QUERIES, &job->booked_bytes, 0);
@@ -183,6 +185,7 @@ static void answer_reserved(struct job *job) {
 static void on_safe(struct safe_wait *wait, bool safe) {
     struct job *job = LIST_OWNER(wait, struct job, safe);
     if (safe) bundle_end(job->participant->parts->pubsub, &job->bundle);
+    if (safe && job->answer == MESSAGE_VOTE) tell(job, MESSAGE_CONDITIONS, buf_slice(&job->conditions));
     if (safe) tell(job, job->answer, buf_slice(&job->answer_body));
     job_destroy(job);
 }
@@ -276,21 +279,19 @@ static uint64_t coordinator_level(const struct job *job) {
 
 /* A replica may take over before the COMMIT, so a promise to write covers only what the replicas can apply.
  */
-static void tell_conditions(const struct job *job) {
+static void put_conditions(struct job *job) {
     const struct replica_levels *levels = &job->participant->parts->repl->levels;
-    struct buf body = {0};
-    fields_put_number(&body,
+    struct buf *body = &job->conditions;
+    fields_put_number(body,
                       job->flags & PREPARE_WRITES ? replica_levels_usable(levels) : FEATURE_LEVEL_CURRENT);
-    fields_put_number(&body, job->supplied_level);
-    fields_put_number(&body, (uint64_t)job->participant->parts->keyspace->now_ms);
-    fields_put_number(&body, (uint64_t)job->watched_deadline_ms);
-    fields_put_number(&body, bundles_clock(job->participant->parts->pubsub));
-    fields_put_number(&body, 1); /* it keeps traces */
-    fields_put_number(&body, 1); /* it answers questions */
-    fields_put_number(&body, key_list_link_span(&job->keys, job->participant->parts->keyspace));
-    fields_put_number(&body, !job->turn.has_waited);
-    tell(job, MESSAGE_CONDITIONS, buf_slice(&body));
-    buf_deinit(&body);
+    fields_put_number(body, job->supplied_level);
+    fields_put_number(body, (uint64_t)job->participant->parts->keyspace->now_ms);
+    fields_put_number(body, (uint64_t)job->watched_deadline_ms);
+    fields_put_number(body, bundles_clock(job->participant->parts->pubsub));
+    fields_put_number(body, 1); /* it keeps traces */
+    fields_put_number(body, 1); /* it answers questions */
+    fields_put_number(body, key_list_link_span(&job->keys, job->participant->parts->keyspace));
+    fields_put_number(body, !job->turn.has_waited);
 }
 
 /* Appends a piece of the values, for the request that borrows them. */
@@ -328,7 +329,7 @@ static void supply_values(struct job *job, struct budget *budget) {
             return;
         }
     }
-    tell_conditions(job);
+    put_conditions(job);
     answer_when_safe(job, MESSAGE_VOTE);
 }
 

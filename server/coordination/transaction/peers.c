@@ -46,6 +46,11 @@ static bool take_piece(struct shard_peer *peer, const struct message *piece) {
     return true;
 }
 
+static void write_oks(struct shard_peer *peer) {
+    for (; peer->owed_oks; peer->owed_oks--)
+        resp_ok(&peer->session->reply);
+}
+
 void peers_take_command(struct peers *peers, struct call *call) {
     const char *error = check_addressee(peers->parts->guard, call);
     struct fields r = {.rest = call->argv[4]};
@@ -53,11 +58,12 @@ void peers_take_command(struct peers *peers, struct call *call) {
     while (message_next(&r, &last))
         continue;
     if (error == NULL && r.damaged) error = "ERR Invalid transaction message";
+    struct shard_peer *peer = find(peers, call->session);
+    if (peer && (error || call->argv[4].len == 0)) write_oks(peer);
     if (error) {
         resp_error(call->reply, error);
         return;
     }
-    struct shard_peer *peer = find(peers, call->session);
     if (peer == NULL) {
         peer = mem_zalloc(sizeof(*peer));
         peer->parts = peers->parts;
@@ -71,7 +77,10 @@ void peers_take_command(struct peers *peers, struct call *call) {
     else if (!take_piece(peer, &last))
         peer_close(peer);
     exempt_buffers(peer);
-    resp_simple(call->reply, call->argv[4].len ? "OK" : MESSAGE_GREETING);
+    if (call->argv[4].len)
+        peer->owed_oks++;
+    else
+        resp_simple(call->reply, MESSAGE_GREETING);
 }
 
 void peers_session_gone(struct peers *peers, const struct session *s) {
@@ -115,9 +124,19 @@ void peers_flush(struct peers *peers) {
     LIST_EACH(struct shard_peer, peer, &peers->all, in_peers) {
         struct session *s = peer->session;
         if (peer->outbox.len == 0 || is_closing(peer)) continue;
+        write_oks(peer);
         resp_bulk_slice(&s->reply, buf_slice(&peer->outbox));
         buf_recycle(&peer->outbox);
         exempt_buffers(peer);
+        if (s->ops && s->ops->resume) s->ops->resume(s);
+    }
+}
+
+void peers_acknowledge(struct peers *peers) {
+    LIST_EACH(struct shard_peer, peer, &peers->all, in_peers) {
+        struct session *s = peer->session;
+        if (peer->owed_oks == 0 || is_closing(peer)) continue;
+        write_oks(peer);
         if (s->ops && s->ops->resume) s->ops->resume(s);
     }
 }

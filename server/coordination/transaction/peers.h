@@ -1,7 +1,9 @@
 /* The other end of links.h: connections on which other primaries send CLUSTER TRANSACTION.
  *
  * The command only stores its messages and replies OK, so a link never waits for a lock or a script. The
- * messages are handled after the requests of the turn, and answered whenever their answers are ready. */
+ * messages are handled after the requests of the turn, and answered whenever their answers are ready. The OK
+ * only shows that the server lives, so it waits a moment for those answers, and costs no packet of its own.
+ */
 #ifndef TORC_TRANSACTION_PEERS_H
 #define TORC_TRANSACTION_PEERS_H
 
@@ -16,6 +18,7 @@ struct shard_peer {
     struct buf partial; /* the pieces of a message that is not complete yet */
     struct buf bundle;  /* its latest BUNDLE, until the COMMIT behind it has come */
     size_t booked_bytes;
+    unsigned owed_oks;
     uint64_t pieces; /* taken so far */
 };
 
@@ -39,6 +42,8 @@ void peer_close(struct shard_peer *peer);
 void peers_exempt_buffers(struct peers *peers);
 void peers_receive(struct peers *peers);
 void peers_flush(struct peers *peers);
+/* Sends the OKs that no answer has taken along. */
+void peers_acknowledge(struct peers *peers);
 void peers_close(struct peers *peers);
 
 #endif

@@ -232,6 +232,7 @@ static void send_messages(struct transactions *t) {
     coordinator_flush(&t->coordinator);
     if (t->audit.is_running) audit_continue(&t->audit);
     peers_flush(&t->peers);
+    if (list_empty(&t->participant.jobs)) peers_acknowledge(&t->peers);
     t->handover.owes_replies =
         coordinator_owes_replies(&t->coordinator) || participant_owes_replies(&t->participant);
     bool waits = links_flush(&t->links) || t->parts.service != SERVICE_NORMAL ||
@@ -255,6 +256,7 @@ static bool waits_can_end(const struct transactions *t) {
 /* The end of one wait often begins the next: a lock is granted, and is safe at once. */
 static void after_requests(void *self, struct loop *loop) {
     struct transactions *t = self;
+    if (t->tick_due || !has_lease(t)) peers_acknowledge(&t->peers);
     receive_messages(t);
     for (int round = 0; round < ROUNDS_MAX && waits_can_end(t); round++) {
         lock_queue_update(t->parts.lock_queue);
@@ -264,6 +266,10 @@ static void after_requests(void *self, struct loop *loop) {
     }
     safe_waits_ask(t->parts.safe_waits);
     send_messages(t);
+}
+
+static void beside_script(void *self, struct loop *loop) {
+    peers_acknowledge(&((struct transactions *)self)->peers);
 }
 
 static void tick(void *self, struct loop *loop) {
@@ -392,6 +398,7 @@ const struct module transactions_module = {
     .next_due_us = next_due_us,
     .step = {[STAGE_BEFORE_REQUESTS] = before_requests,
              [STAGE_AFTER_REQUESTS] = after_requests,
+             [STAGE_BESIDE_SCRIPT] = beside_script,
              [STAGE_TICK] = tick},
     .session_gone = session_gone,
     .stop = transactions_stop,
