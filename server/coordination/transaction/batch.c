@@ -266,6 +266,10 @@ bool batch_fits_levels(struct batch *b, struct buf *error) {
                        shard->link->group);
             return false;
         }
+        if (batch_request_after(b, NULL)->joined_scripts && feature_level_is_lower(shard->level)) {
+            buf_append_str(error, NOT_JOINED_ERROR); /* the limit would also bind those without a key there */
+            return false;
+        }
         work_limit_scripts(batch_request_after(b, NULL)->work, shard->level, shard->link->group);
         unsigned needed = feature_level_is_lower(shard->level) ? level_needed(b, i) : FEATURE_LEVEL_BASE;
         if (needed <= shard->level) continue;

@@ -24,6 +24,7 @@
 #include "server/keyspace/request/unit.h"
 
 #define BATCH_REQUESTS_MAX 128
+#define JOINED_REPEATS_MAX 8
 #define SEARCHED_MAX       256     /* of the latest batches, for one with the same participants */
 #define FORMING_US         10000   /* a batch does not wait for one that has been running for longer */
 #define SPLIT_US           250000  /* then one key may be holding up many requests, so each goes alone */
@@ -298,6 +299,11 @@ static void commit_when_safe(struct batch *b) {
 
 /* --- execution --- */
 
+/* Each repeat runs all the scripts, so one for each of them would take quadratic time. */
+static void limit_repeats(struct txn_request *r) {
+    if (r->joined_scripts && ++r->repeats > JOINED_REPEATS_MAX) request_fail(r, SLICE(NOT_JOINED_ERROR));
+}
+
 static void retry_undone(struct batch *b, int64_t run_us) {
     struct coordinator *c = b->coordinator;
     struct txn_request *r = first_request(b);
@@ -338,7 +344,9 @@ static void execute(void *batch) {
     int64_t began_us = elapsed_us(c);
     batch_receipts_refuse_fenced(batch);
     if (!batch_execute(batch)) {
-        if (!ask(batch)) retry_undone(batch, elapsed_us(c) - began_us);
+        limit_repeats(first_request(batch));
+        if (first_request(batch)->session == NULL || !ask(batch))
+            retry_undone(batch, elapsed_us(c) - began_us);
         return;
     }
     discovery_note_executed(first_request(batch));
@@ -349,7 +357,7 @@ static void execute(void *batch) {
 static enum memory_use own_memory_use(const struct batch *b) {
     enum memory_use use = MEMORY_UNUSED;
     BATCH_FOR_REQUESTS(r, b) use = work_memory_use(r->work, work_part(r->work, 0), use);
-    return use;
+    return first_request(b)->joined_scripts ? MEMORY_GROWS : use; /* as in take_refusal */
 }
 
 static bool needs_reserved_key(const struct batch *b) {
@@ -537,8 +545,10 @@ static void take_retry(struct batch *b, const struct message *m) {
         abort_and_retry(b, m->body);
 }
 
+/* Of joined scripts, only some may have a key at a shard that is full. */
 static void take_refusal(struct batch *b, struct slice error) {
-    if (error_is(error, ERROR_OOM) && work_note_full_participant(first_request(b)->work))
+    if (error_is(error, ERROR_OOM) && !first_request(b)->joined_scripts &&
+        work_note_full_participant(first_request(b)->work))
         abort_and_retry(b, error);
     else
         abort_and_fail(b, error);
@@ -649,7 +659,8 @@ static struct batch *find_forming(const struct coordinator *c, const struct txn_
 
 void coordinator_add(struct coordinator *c, struct txn_request *r) {
     struct pin pin = work_suggest_pin(r->work);
-    queue_crossings_add(&c->queue_crossings, &pin, io_now_us(c->parts->io));
+    queue_crossings_add(&c->queue_crossings, &pin, r->joined_scripts ? r->joined_scripts : 1,
+                        io_now_us(c->parts->io));
     struct batch *b = r->alone ? NULL : find_forming(c, r);
     if (b == NULL) {
         b = batch_create(r);
@@ -761,6 +772,7 @@ void coordinator_lost_link(struct coordinator *c, const struct shard_link *link)
 
 static void retry(struct coordinator *c, struct txn_request *r) {
     list_remove(&r->link);
+    limit_repeats(r);
     if (!request_plan_holds(r)) request_fail(r, SLICE(CLUSTER_PARTED_ERROR));
     if (now_us(c) >= r->deadline_us) request_fail(r, buf_slice(&r->error));
     if (r->session == NULL) {
