@@ -9,10 +9,12 @@
 #include "proxy/clients/transactions/tally.h"
 #include "proxy/clients/walk.h"
 #include "proxy/core/credentials.h"
+#include "proxy/ordering/scripts.h"
 #include "proxy/servers/cursors.h"
 
 /* A server executes a transaction in one turn, and its keys are locked meanwhile. */
 #define JOINED_COMMANDS_MAX 1024
+#define JOINED_SCRIPTS_MAX  128
 #define JOINED_BYTES_MAX    (256 * 1024)
 #define MEMBER_BYTES_MAX    (64 * 1024)
 #define BATCH_BYTES_MAX     (1024 * 1024)
@@ -42,6 +44,10 @@ struct batch {
 
 static struct slice text_of(const struct member *m) {
     return (struct slice){m->text, m->len};
+}
+
+static bool has_scripts(const struct batch *b) {
+    return scripts_runs(b->first->whole->spec);
 }
 
 /* --- which members can be joined --- */
@@ -107,9 +113,21 @@ static void survey_command(void *survey, const struct command_words *command, si
         command_each_key(command, databases, add_written, s);
 }
 
+static unsigned count_joinable_scripts(const struct batch *b) {
+    unsigned count = 0;
+    size_t bytes = 0;
+    for (struct member *m = b->first; m && count < JOINED_SCRIPTS_MAX; m = m->next, count++) {
+        m->commands = 1;
+        bytes += m->len;
+        if (bytes > JOINED_BYTES_MAX) break;
+    }
+    return count;
+}
+
 /* How many of the first members go together; at least one. */
 static unsigned count_joinable(const struct batch *b, const struct client *c) {
     if (b->singles || b->first->next == NULL || !across_is_possible(c)) return 1;
+    if (has_scripts(b)) return count_joinable_scripts(b);
     struct survey s = {.client = c};
     unsigned count = 0;
     size_t bytes = 0;
@@ -157,6 +175,8 @@ static void share_out(struct batch *b, struct slice elements) {
     const char *at = elements.ptr, *end = at + elements.len;
     struct buf reply = {0};
     for (; b->sent; b->sent--) {
+        if (has_scripts(b) && at == end) break; /* the coordinator has left the others out */
+        b->first->whole->may_have_run |= has_scripts(b);
         const char *from = at;
         unsigned left = b->first->commands;
         while (left && resp_value_skip(&at, end))
@@ -170,6 +190,7 @@ static void share_out(struct batch *b, struct slice elements) {
         }
         answer_first(b, &reply);
     }
+    b->singles = b->sent;
     buf_deinit(&reply);
 }
 
@@ -211,6 +232,7 @@ static void send_joined(struct batch *b, struct across_request *request) {
     request->text = buf_slice(&text);
     request->is_multi = true;
     request->may_have_run = &b->may_have_run;
+    request->joined_scripts = has_scripts(b) ? b->sent : 0;
     request->done = on_joined_done;
     across_start(request);
     buf_deinit(&text);
@@ -249,11 +271,23 @@ static bool can_coordinate(const struct client *c, int64_t place) {
     return u && u->identity.in_cluster && !upstream_cannot_coordinate(u);
 }
 
-bool batch_has_room(const struct client *c, int64_t place, size_t len) {
+static bool has_room(const struct client *c, int64_t place, size_t len) {
     const struct batch *b = c->batch;
     if (len > MEMBER_BYTES_MAX || c->tracker || c->conns_id || c->own || !across_is_possible(c)) return false;
     if (b && b->bytes + len > BATCH_BYTES_MAX) return false;
     return place == PLACE_CROSS || (b && b->followers < FOLLOWERS_MAX && can_coordinate(c, place));
+}
+
+bool batch_has_room(const struct client *c, int64_t place, size_t len) {
+    return has_room(c, place, len) && !(c->batch && has_scripts(c->batch));
+}
+
+/* A function would run again for the keys of others, and its library's variables cannot be undone. Any script
+ * may need confined keys, which decide where it runs. */
+bool batch_takes_script(const struct client *c, const struct command_spec *spec, int64_t place, size_t len) {
+    if (!scripts_runs(spec) || spec->id == CMD_FCALL || spec->id == CMD_FCALL_RO) return false;
+    if (place == PLACE_NONE || !has_room(c, place, len) || (c->batch && !has_scripts(c->batch))) return false;
+    return !confinement_is_used(&c->servers->map->confinement);
 }
 
 bool batch_suits(const struct command_spec *spec) {

@@ -10,6 +10,9 @@
  * If the joined transaction is refused, nothing of it has run. Its requests then go one by one, and each gets
  * its own outcome. If its reply is lost, it is recovered or repeated as one request, or all get the error.
  *
+ * Scripts have batches of their own. The proxy cannot tell what they cost, so the coordinator may run only
+ * the first few. The others then go one by one too.
+ *
  * While a client has a batch, all its unanswered requests are in it. Any other command waits for its end, so
  * the client's database, protocol and user stay the same. */
 #ifndef TORC_PROXY_BATCH_H
@@ -22,6 +25,9 @@
 bool batch_has_room(const struct client *c, int64_t place, size_t len);
 /* Whether the command does the same inside MULTI as outside, so that batch_run can take it. */
 bool batch_suits(const struct command_spec *spec);
+
+/* Both of these for a script, which batch_run can then take. */
+bool batch_takes_script(const struct client *c, const struct command_spec *spec, int64_t place, size_t len);
 
 /* Like across_start and across_run, but the request may be behind others of the batch. */
 void batch_start(const struct across_request *request, bool crosses);
