@@ -1,0 +1,154 @@
+"""A client's pipelined scripts share a transaction across shards, and none fares worse than by itself."""
+import select
+
+import pytest
+
+from lib import Deployment, succeeds, wait_until
+from lib.moves import slot_of
+from lib.resp import encode, read_or_error
+from lib.scaling import CLUSTER_MODE, start_cluster
+from lib.shards import start_shards
+from lib.transactions import count, wait_until_settled
+
+pytestmark = pytest.mark.fixed_slots
+
+# A key on each of three shards.
+A, B, C = (next(key for key in map("k:{%d}".__mod__, range(999)) if low <= slot_of(key) < low + 4000) for low in (500, 6000, 12000))
+INCR_BOTH = "redis.call('INCR', KEYS[2]) return redis.call('INCR', KEYS[1])"
+ADD_JOB = "local id = redis.call('INCR', KEYS[1]) redis.call('INCR', 'k:job:' .. id) redis.call('RPUSH', KEYS[2], ARGV[1]) return id"
+
+
+def script(text, keys=(A, C), arguments=()):
+    return ("EVAL", text, len(keys), *keys, *arguments)
+
+
+def send(connection, commands):
+    connection.socket.sendall(b"".join(map(encode, commands)))
+
+
+def answers(connection, commands):
+    send(connection, commands)
+    return [read_or_error(connection) for _ in commands]
+
+
+def total(deployment, field):
+    return sum(count(server, field) for server in deployment.servers)
+
+
+def add_jobs(c, keys, jobs=300):
+    digest = c.run("SCRIPT", "LOAD", ADD_JOB)
+    assert answers(c, [("EVALSHA", digest, len(keys), *keys, n) for n in range(jobs)]) == list(range(1, jobs + 1))
+    assert c.run("LRANGE", keys[1], 0, -1) == [b"%d" % n for n in range(jobs)]
+    assert c.run("MGET", *("k:job:%d" % n for n in range(1, jobs + 2))) == [b"1"] * jobs + [None]
+
+
+@pytest.fixture
+def deployment(sandbox):
+    return start_shards(sandbox, 3)
+
+
+@pytest.mark.parametrize("keys, coordinator", [((A, C), "shard2"), ((A, A + "list", A + "x", A + "y", A + "z", C), "shard0")])
+def test_jobs_with_undeclared_keys_share_commits(deployment, keys, coordinator):
+    add_jobs(deployment.proxy.connect(), keys)
+    assert count(deployment.primary(coordinator), "transactions_committed") == total(deployment, "transactions_committed") < 150
+
+
+@pytest.mark.parametrize("protocol", [2, 3])
+def test_each_script_is_answered_as_by_one_server(sandbox, deployment, rng, protocol):
+    texts = [INCR_BOTH, "return redis.error_reply('MOVED 1 by the script')", "redis.call('INCR', KEYS[1]) return redis.call('LPOP', KEYS[1])",
+             "no Lua", "return nil", "#!lua flags=no-writes\nreturn {redis.call('GET', KEYS[2])}", "redis.call('SELECT', 1) " + INCR_BOTH,
+             "redis.setresp(3) return redis.call('HGETALL', 'none')", "return redis.call('INCR', 'n' .. redis.call('INCR', KEYS[1]) % 9)"]
+    rare = [("EVALSHA", "0" * 40, 2, A, C), ("EVAL_RO", INCR_BOTH, 2, A, C), ("EVAL", INCR_BOTH, 3, A, C), ("INCR", A), ("MSETNX", A, 1, B, 1)]
+    commands = [rng.choice(rare) if rng.random() < 0.05 else script(rng.choice(texts), rng.choices([A, B, C], k=2)) for _ in range(600)]
+    results = []
+    for c in (deployment.proxy.connect(), sandbox.server().connect()):
+        c.run("HELLO", protocol)
+        results.append([str(reply) for reply in answers(c, commands)])
+    assert results[0] == results[1]
+
+
+def test_a_full_shard_fails_only_its_own_scripts(deployment):
+    c = deployment.proxy.connect()
+    for full, refused, others in [("shard0", A, (B, C)), ("shard2", C, (A, B))]:
+        c.run("DEL", A, B, C)
+        deployment.primary(full).run("CONFIG", "SET", "maxmemory", 1)
+        good = [script(INCR_BOTH, others)] * 2
+        replies = answers(c, [*good, script(INCR_BOTH, (B, refused)), *good])
+        assert [str(reply).split()[0] for reply in replies] == ["1", "2", "OOM", "3", "4"]
+        deployment.primary(full).run("CONFIG", "SET", "maxmemory", 0)
+
+
+def test_slow_scripts_and_long_replies_go_one_by_one(deployment):
+    c = deployment.proxy.connect()
+    slow = "local since = os.clock() while os.clock() - since < 0.06 do end " + INCR_BOTH
+    assert answers(c, [script(slow)] * 4) == [1, 2, 3, 4]
+    long = "return string.rep(redis.call('INCR', KEYS[1]), 70000)"
+    assert answers(c, [script(long)] * 4) == [b"%d" % n * 70000 for n in range(5, 9)]
+    assert total(deployment, "transactions_committed") == 8
+
+
+def test_an_early_end_shows_no_write_before_it_is_safe(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"), members=2)
+    deployment.set_acks(1, "two")
+    coordinator = deployment.primary("two")
+    c, reader = coordinator.connect(), coordinator.connect()
+    for verb in ("torc-shard-by-tag", "torc-coordinate"):
+        c.run("CLIENT", "CAPA", verb, "")
+    answers(c, [("MULTI",), *[script("return string.rep(redis.call('INCR', ARGV[1]), 70000)", (A, C), [C + "undeclared"])] * 2])
+    with deployment.replicas("two")[0].paused():
+        c.send("EXEC", "TORC-JOINED")
+        wait_until(lambda: count(coordinator, "transaction_commit_records"), "the first script has run")
+        reader.send("GET", C + "undeclared")
+        assert not select.select([reader.socket], [], [], 0.2)[0]
+    assert reader.read() == b"1"
+
+
+def test_a_killed_script_fails_alone(deployment):
+    c, coordinator = deployment.proxy.connect(), deployment.primary("shard2")
+    coordinator.run("CONFIG", "SET", "busy-reply-threshold", 100)
+    send(c, [script(text) for text in (INCR_BOTH, INCR_BOTH, "while true do end", INCR_BOTH)])
+    wait_until(lambda: succeeds(coordinator.run, "SCRIPT", "KILL"), "the script is killed")
+    replies = [read_or_error(c) for _ in range(4)]
+    assert "killed" in replies.pop(2)
+    assert replies == [1, 2, 3]
+
+
+def test_a_chain_of_keys_takes_no_quadratic_time(deployment):
+    """Each script finds its key in a value that the one before has read."""
+    c = deployment.proxy.connect()
+    c.run("MSET", C, 0, *(word for n in range(100) for word in (A + str(n), n + 1)))
+    step = "local at = redis.call('GET', KEYS[1] .. redis.call('GET', KEYS[2])) redis.call('SET', KEYS[2], at) return at"
+    assert answers(c, [script(step)] * 100) == [b"%d" % n for n in range(1, 101)]
+    assert deployment.primary("shard2").info("commandstats")["cmdstat_get"]["calls"] < 3000
+
+
+def test_scripts_whose_connection_is_lost_run_once(deployment):
+    c, coordinator = deployment.proxy.connect(), deployment.primary("shard2")
+    c.run("SUNION", A, B, C)
+    before = count(coordinator, "transaction_batches")
+    with deployment.primary("shard0").paused():
+        send(c, [script(INCR_BOTH, (C, other)) for other in (B, A, A, A)])
+        wait_until(lambda: count(coordinator, "transaction_batches") >= before + 2, "the joined scripts are on their way")
+        line, = (line for line in coordinator.run("CLIENT", "LIST").splitlines() if "cmd=exec" in line)
+        coordinator.run("CLIENT", "KILL", "ID", line.split()[0][3:])
+    assert [c.read() for _ in range(4)] == [1, 2, 3, 4]
+    assert c.run("MGET", A, C) == [b"3", b"4"]
+    wait_until_settled(deployment)
+
+
+@pytest.mark.parametrize("rights", [(), ("-multi",), ("-exec",)])
+def test_a_restricted_user_keeps_its_rights(sandbox, rights):
+    deployment = start_cluster(sandbox, server_password="servers")
+    c = deployment.proxy.connect()
+    c.run("ACL", "SETUSER", "app", "on", ">secret", "~k:*", "+@all", *rights)
+    c.run("AUTH", "app", "secret")
+    replies = answers(c, [script(text) for text in (INCR_BOTH, INCR_BOTH, "return redis.call('INCR', 'other')", INCR_BOTH)])
+    assert "permissions" in replies.pop(2)
+    assert replies == [1, 2, 3]
+
+
+@pytest.mark.parametrize("old", ["a", "c"], ids=["participant", "coordinator"])
+def test_a_shard_of_the_last_release(sandbox, latest_release, old):
+    deployment = Deployment(sandbox, dict.fromkeys("abc", 1), use_ctl=True, tolerant=True, server_options=CLUSTER_MODE)
+    deployment.groups[old][0].program = latest_release / "torc-server"
+    add_jobs(deployment.start(replicate=False).proxy.connect(), (A, C))
