@@ -53,6 +53,29 @@ def test_jobs_with_undeclared_keys_share_commits(deployment, keys, coordinator):
     assert count(deployment.primary(coordinator), "transactions_committed") == total(deployment, "transactions_committed") < 150
 
 
+def test_jobs_of_a_queue_on_one_shard_share_commits(deployment):
+    """The proxy has sent them all to that shard before it learns that they need others."""
+    add_jobs(deployment.proxy.connect(), (A, A + "list"))
+    assert total(deployment, "transactions_committed") < 150
+
+
+def test_other_requests_keep_their_places_among_such_jobs(deployment):
+    commands = ([script(ADD_JOB, (A, A + "list"), ["job"])] * 9 + [("INCR", A)]) * 30
+    assert answers(deployment.proxy.connect(), commands) == list(range(1, 301))
+
+
+def test_such_jobs_end_with_their_client(deployment):
+    c = deployment.proxy.connect()
+    victim = c.run("CLIENT", "ID")
+    c.run("EXISTS", A, B, C)
+    with deployment.primary("shard2").paused():
+        send(c, [script("redis.call('INCR', KEYS[1]) return redis.call('INCR', ARGV[1])", (A,), [C])] * 9)
+        wait_until(lambda: count(deployment.primary("shard0"), "transaction_batches"), "the first is on its way")
+        deployment.proxy.run("CLIENT", "KILL", "ID", victim)
+    assert deployment.proxy.connect().run("EVAL", "return redis.call('MGET', KEYS[1], KEYS[2])", 2, A, C) in ([None] * 2, [b"1"] * 2)
+    assert deployment.proxy.stop() == 0
+
+
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_each_script_is_answered_as_by_one_server(sandbox, deployment, rng, protocol):
     texts = [INCR_BOTH, "return redis.error_reply('MOVED 1 by the script')", "redis.call('INCR', KEYS[1]) return redis.call('LPOP', KEYS[1])",

@@ -9,6 +9,7 @@
 #include "proxy/clients/transactions/tally.h"
 #include "proxy/clients/walk.h"
 #include "proxy/core/credentials.h"
+#include "proxy/ordering/redirect.h"
 #include "proxy/ordering/scripts.h"
 #include "proxy/servers/cursors.h"
 
@@ -299,11 +300,16 @@ bool batch_suits(const struct command_spec *spec) {
     return !across->refused && !across->has_patterns && across->database_at == 0;
 }
 
-void batch_start(const struct across_request *request, bool crosses) {
+static struct batch *batch_create(struct thread *t) {
+    struct batch *b = mem_alloc(sizeof(*b));
+    *b = (struct batch){.thread = t};
+    return b;
+}
+
+static void add_member(struct batch *b, const struct across_request *request, bool crosses) {
     struct client *c = request->whole->client;
     struct member *m = mem_alloc(sizeof(*m) + request->text.len);
-    must(c->last == request->whole && request->watches == NULL && (crosses || c->batch));
-    *m = (struct member){.whole = c->last,
+    *m = (struct member){.whole = request->whole,
                          .done = request->done,
                          .owner = request->owner,
                          .as = credentials_hold(client_credentials(c)),
@@ -312,16 +318,42 @@ void batch_start(const struct across_request *request, bool crosses) {
     memcpy(m->text, request->text.ptr, m->len);
     m->whole->flags |= REQUEST_RUNS_ALONE;
     if (crosses) tally_request(c, request->text);
-    struct batch *b = c->batch;
-    if (b) {
-        b->last->next = m;
-        b->last = m;
-        b->bytes += m->len;
-        b->followers = crosses ? 0 : b->followers + 1;
+    *(b->first ? &b->last->next : &b->first) = m;
+    b->last = m;
+    b->bytes += m->len;
+    b->followers = crosses ? 0 : b->followers + 1;
+}
+
+void batch_start(const struct across_request *request, bool crosses) {
+    struct client *c = request->whole->client;
+    bool begins = c->batch == NULL;
+    must(c->last == request->whole && request->watches == NULL && (crosses || !begins));
+    if (begins) c->batch = batch_create(c->thread);
+    add_member(c->batch, request, crosses);
+    if (begins) send_next(c->batch);
+}
+
+static bool may_take_over(const struct request *r) {
+    return r && r->client && r->spec && r->cost &&
+           batch_takes_script(r->client, r->spec, PLACE_CROSS, r->cost);
+}
+
+/* The first goes alone, because it may have a name, and so that colocation learns its slots. */
+void batch_take_over(struct request *whole, struct slice text) {
+    if (!may_take_over(whole) || !may_take_over(whole->next) || whole->client->thread->closing) {
+        across_run(whole, text);
         return;
     }
-    c->batch = b = mem_alloc(sizeof(*b));
-    *b = (struct batch){.thread = c->thread, .first = m, .last = m, .bytes = m->len};
+    struct batch *b = batch_create(whole->client->thread);
+    struct buf next = {0};
+    must(whole->client->batch == NULL);
+    add_member(b, &(struct across_request){.whole = whole, .text = text}, true);
+    for (struct request *r = whole->next; may_take_over(r) && redirect_withdraw(r, &next); r = r->next) {
+        add_member(b, &(struct across_request){.whole = r, .text = buf_slice(&next)}, true);
+        buf_clear(&next);
+    }
+    buf_deinit(&next);
+    b->singles = 1;
     send_next(b);
 }
 

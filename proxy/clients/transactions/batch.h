@@ -32,5 +32,9 @@ bool batch_takes_script(const struct client *c, const struct command_spec *spec,
 /* Like across_start and across_run, but the request may be behind others of the batch. */
 void batch_start(const struct across_request *request, bool crosses);
 void batch_run(struct request *whole, struct slice text, bool crosses);
+/* Like across_run, for a request that has turned out to need other shards. If it is a script, those that wait
+ * behind it in a detour form a batch with it. Other requests may wait behind those, so it is not
+ * client.batch. */
+void batch_take_over(struct request *whole, struct slice text);
 
 #endif
