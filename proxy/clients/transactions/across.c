@@ -9,6 +9,7 @@
 #include "common/commands/across.h"
 #include "common/commands/feature_level.h"
 #include "common/commands/key_search.h"
+#include "common/protocol/verbs.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/transactions/exec_errors.h"
@@ -29,8 +30,7 @@
 #define MAJORITY_LEAD    4  /* keys that a shard must have more than all others together */
 #define OWNER_CHECKS_MAX 64 /* keys whose owner is looked for after a server has disagreed with the map */
 
-/* See server/coordination/transaction/request.h. Older servers refuse it, and run nothing. */
-#define JOINED_EXEC SLICE("*2\r\n$4\r\nEXEC\r\n$11\r\nTORC-JOINED\r\n")
+#define JOINED_EXEC SLICE("*2\r\n$4\r\nEXEC\r\n$11\r\n" EXEC_JOINED "\r\n")
 
 struct across {
     struct across_request request; /* without its text */

@@ -6,6 +6,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/protocol/verbs.h"
 #include "server/cluster/homes.h"
 #include "server/coordination/transaction/admission.h"
 #include "server/exec/inner.h"
@@ -216,7 +217,7 @@ const char *request_add_missed_keys(struct txn_request *r, struct links *links) 
 /* --- life --- */
 
 bool request_joins_scripts(const struct call *call) {
-    return call->spec->id == CMD_EXEC && call->argc == 2 && slice_is(call->argv[1], "torc-joined");
+    return call->spec->id == CMD_EXEC && call->argc == 2 && slice_is(call->argv[1], EXEC_JOINED);
 }
 
 static const char watch_failed[] = "the reply is nil";
