@@ -5,7 +5,7 @@
 #include <sys/param.h>
 
 #define COLD_KEY_BYTES  56 /* of memory, for a short key whose value is on disk */
-#define SMALL_KEY_BYTES 96 /* a key that takes less with its value has one that is too small to leave */
+#define SMALL_KEY_BYTES 96 /* if a key and its value take less, the value is too small to go to disk */
 
 static uint64_t field(struct slice info, const char *name) {
     int64_t number = info_text_int(info, name);
@@ -49,7 +49,7 @@ struct memory_facts memory_facts_read(struct slice info) {
              full_backlog = field(info, "repl_backlog_active") ? field(info, "repl_backlog_size") : 0;
     f.empty = bytes_sum(process, MAX(backlog, full_backlog));
 
-    /* Only a server with a disk measures it, and the measurement lags behind new keys. */
+    /* Only a server with a disk measures its unmovable bytes, and the measurement lags behind new keys. */
     uint64_t overhead = bytes_sum(process, backlog), measured = field(info, "disk_unmovable_bytes");
     struct memory_need data =
         memory_need_estimate(MAX((uint64_t)info_text_key_count(info), field(info, "disk_keys")),

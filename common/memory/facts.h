@@ -59,7 +59,7 @@ static inline uint64_t bytes_above(uint64_t bytes, uint64_t bound) {
     return bytes > bound ? bytes - bound : 0;
 }
 
-/* These two stop at UINT64_MAX, because the numbers may come from the network. */
+/* bytes_sum and bytes_scaled stop at UINT64_MAX, because the numbers may come from the network. */
 static inline uint64_t bytes_sum(uint64_t a, uint64_t b) {
     return a + b < a ? UINT64_MAX : a + b;
 }

@@ -1,5 +1,5 @@
-/* See fits.h. A margin below the limit keeps the same part of the disk free. One above it is memory only,
- * because the file never exceeds maxdisk. */
+/* See fits.h. A margin below the memory limit keeps the same part of the disk free. A margin above the limit
+ * applies only to memory, because the file never exceeds maxdisk. */
 #include "common/memory/fits.h"
 #include <sys/param.h>
 
@@ -48,7 +48,7 @@ bool fits(const struct memory_facts *f, struct memory_need need, enum fits_purpo
     return fits_least_memory(f, need, purpose) <= fits_limit(f->limit, purpose);
 }
 
-/* A binary search, so that it cannot disagree with the rule. */
+/* The room is found by a binary search with fits(), so that the two functions cannot disagree. */
 uint64_t fits_room(const struct memory_facts *f, struct memory_need sample, enum fits_purpose purpose) {
     if (sample.unmovable == 0 && sample.movable == 0) sample = memory_need_estimate(0, 1);
     uint64_t room = 0, whole = bytes_sum(sample.unmovable, sample.movable);

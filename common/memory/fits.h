@@ -29,9 +29,9 @@ enum fits_purpose {
 };
 
 bool fits(const struct memory_facts *f, struct memory_need need, enum fits_purpose purpose);
-/* The left side of the rule. */
+/* The left side of the rule above: the memory in use once the disk has taken all that it can. */
 uint64_t fits_least_memory(const struct memory_facts *f, struct memory_need need, enum fits_purpose purpose);
-/* The right side; UINT64_MAX for the limit 0. */
+/* The right side of the rule: the limit with the purpose's margin. Returns UINT64_MAX if the limit is 0. */
 uint64_t fits_limit(uint64_t limit, enum fits_purpose purpose);
 /* How many bytes fit of data that has the proportions of `sample`; UINT64_MAX without a limit. An empty
  * sample stands for data that can all go to disk. */

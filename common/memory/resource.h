@@ -8,15 +8,15 @@
 enum resource { RESOURCE_MEMORY, RESOURCE_DISK, RESOURCES };
 
 #define RESOURCE_RESERVE_PARTS 32 /* of a machine's total, which a cache keeps free by evicting */
-/* A cache that shares a disk accepts a maxdisk for this fraction of its values. It may have filled the shares
- * of new shards before the other shares are lowered. */
+/* A cache that shares a disk accepts a lower maxdisk even if its values need this many times that space. When
+ * shards are added, the cache may fill their shares before the older shards' shares are lowered. */
 #define CACHE_DISK_DIVISOR_MAX 2
 
 struct resource_names {
     const char *noun;
     const char *key, *option; /* the limit of a machine in the deployment file, and that of a server */
-    /* A line of the configuration that begins so makes the option a share of the machine. It is a comment,
-     * because older releases must start with the file. */
+    /* A line of the configuration with this prefix makes the option a share of the machine. The line is a
+     * comment, because older releases must start with the file. */
     const char *mark;
     const char *ledger_prefix; /* of its lines in CONF_LEDGER_NAME */
     const char *total_field;   /* INFO has it while the server lends */

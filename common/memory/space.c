@@ -24,7 +24,8 @@ uint64_t space_missing_for_values(const struct space *s) {
     return bytes_above(s->values, bytes_above(bytes_sum(s->free, s->files), s->peak));
 }
 
-/* The servers measure at different moments. With the least free space, a temporary file could count twice. */
+/* The sum keeps the largest free space. The servers measure at different moments, so with the smallest, a
+ * temporary file could count twice. */
 void space_add(struct space *sum, const struct space *s) {
     sum->free = MAX(sum->free, s->free);
     sum->files = bytes_sum(sum->files, s->files);

@@ -20,7 +20,7 @@
 struct estimate {
     double bytes; /* without compression */
     bool has_deadlines;
-    double slot_tables; /* that have keys */
+    double slot_tables; /* the number of slot tables that have keys */
     struct name_savings names;
     struct savings *savings; /* owned */
     struct rng rng;

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #define READ_US              10.0 /* one read from a client's connection, with its reply */
-#define READ_BEHIND_PROXY_US 2.0  /* the same; the proxy sends the requests of many clients together */
+#define READ_BEHIND_PROXY_US 2.0  /* such a read behind the proxy, which combines many clients' requests */
 #define BYTE_US              0.0007
 #define COMMAND_US_GUESS     1.0  /* where the source hides commandstats */
 #define UPTIME_S_MIN         60.0 /* filling a new server takes a burst, which is not its usual load */

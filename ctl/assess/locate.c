@@ -1,6 +1,5 @@
-/* URLs are read as redis-cli reads them. A password may have an unescaped @ or /, so the login ends at the
- * last
- * @. The database is ignored, because an assessment covers all databases. */
+/* URLs are read as redis-cli reads them. The login ends at the last at sign, because a password may have an
+ * unescaped @ or /. The database is ignored, because an assessment covers all databases. */
 #include "ctl/assess/locate.h"
 #include "common/base/hex.h"
 #include "common/base/printable.h"
@@ -98,7 +97,7 @@ static bool take_primary(struct ctl *c, struct slice info, struct buf *address) 
     return count == 1;
 }
 
-/* Any failure but silence is left to shards_open, which explains it. */
+/* Only a silent address is reported here. shards_open meets any other failure again, and explains it. */
 bool source_follow_sentinel(struct ctl *c, const struct ctl_link *access, struct buf *address,
                             bool *is_sentinel) {
     struct ctl_link link;

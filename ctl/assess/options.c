@@ -29,11 +29,11 @@ enum { NAME, ALIAS, SCOPE, VALUE, EFFECT, DESCRIPTION_WORDS };
 static const char *const secrets[] = {"*pass", "*password", "*auth", "*user", "*seed", NULL};
 static const char *const of_durability[] = {"append*", "*aof*",          "save",         "no-appendfsync*",
                                             "promise", "min-replicas-*", "stop-writes*", NULL};
-/* The server would look for these on this machine, even in a check. */
+/* Options that the server cannot check, because it would look for their paths or hosts on this machine. */
 static const char *const unchecked[] = {"dir",         "logfile",   "aclfile", "syslog-*",
                                         "unixsocket*", "replicaof", NULL};
-/* A trial with these would collide with the source, be open to the network without the source's password, or
- * never fail over. */
+/* Options that the trial does not get. With them it would collide with the source, be open to the network
+ * without the source's password, or never fail over. */
 static const char *const of_the_machine[] = {
     "*port",     "*bind*",     "*file",      "*-dir",          "*filename", "*dirname",   "tls-*",
     "cluster-*", "*announce*", "sentinel-*", "protected-mode", "enable-*",  "*-priority", NULL};
@@ -48,7 +48,8 @@ struct comparison {
 
 /* --- Torc's options --- */
 
-/* Adds the name, the canonical name and the default. The first one's tag says whether it has an effect. */
+/* Adds three items: the option's name, its canonical name and its default. The name's tag says whether the
+ * option has an effect. */
 static void add_description(struct texts *out, struct slice name, const struct conf_line *line) {
     texts_add(out, name, !slice_is(line->word[EFFECT], "ignored"));
     texts_add(out, line->word[NAME], 0);

@@ -5,9 +5,8 @@
 #include "ctl/assess/report.h"
 #include "ctl/transfer/shards.h"
 
-/* Sets the keys and the memory in `a`, for the options and users that it has. Examines about `keys_max`
- * keys at most. Calls ctl_error and returns false
- * if a connection fails. */
+/* Sets the keys and the memory in `a`, for the options and users that it has. Examines about `keys_max` keys
+ * at most. Calls ctl_error and returns false if a connection fails. */
 bool sampler_assess(struct shards *from, uint64_t keys_max, struct assessment *a);
 
 #endif

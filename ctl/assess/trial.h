@@ -6,7 +6,7 @@
 
 /* Sets a->shards, a->replicas and a->advice, and adds that form's own memory to the prediction. */
 void trial_choose(struct assessment *a);
-/* Adds to a->next the commands that start it, and an import with these arguments, which are quoted. */
+/* Adds to a->next the commands that start the trial, and an import with these quoted arguments. */
 void trial_advise(struct assessment *a, const char *import_arguments);
 
 #endif

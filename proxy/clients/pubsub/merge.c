@@ -210,8 +210,8 @@ static struct bundle *first_before(struct bundle *b) {
     return NULL;
 }
 
-/* A bundle with a smaller stamp that is before `b` on a downlink, or before a takeover that is. NULL: none.
- */
+/* Finds a bundle with a smaller stamp that precedes `b` on one of its downlinks. If a takeover precedes `b`,
+ * the search includes the bundles that precede that takeover. Returns NULL if there is none. */
 static struct bundle *older_before(const struct bundle *b, int64_t stamp) {
     FOR_PARTS(p, b) {
         if (!list_linked(&p->in_queue)) continue;

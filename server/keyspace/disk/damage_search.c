@@ -53,7 +53,8 @@ static int64_t grace_end_us(const struct disk *d, const struct damage *damage) {
     return (awaits_question ? head : damage)->first_us + DAMAGE_ASK_AGAIN_US;
 }
 
-/* The review waits for the reads that decide on evictions. Other attempts are too few to hold it up. */
+/* Whether to read a damaged value again. The read that decides on an eviction is always due after the grace.
+ * Other retries leave one of READS_MAX reads free, so that they never make the review wait. */
 static bool is_retry_due(const struct disk *d, const struct damage *damage, const struct located *key) {
     int64_t now_us = io_now_us(d->file.io);
     if (damage_is_evictable(key->db, key->at.entry)) return now_us > grace_end_us(d, damage);

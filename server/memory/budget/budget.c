@@ -23,7 +23,7 @@ void budget_destroy(struct memory_budget **budget) {
     *budget = NULL;
 }
 
-/* Borrows first, if the other servers have room. */
+/* The bytes above the limit, after the server has borrowed what the other servers have free. */
 static uint64_t bytes_over(const struct memory_budget *b, size_t tolerated_bytes) {
     if (*b->maxmemory == 0) return 0;
     int64_t used = budget_used(b);

@@ -41,7 +41,7 @@ enum growth {
     GROWTH_WRITE,       /* every step */
     GROWTH_FETCH,       /* the disk: values that are read or decoded */
     GROWTH_LOAD,        /* also a failing disk, because a load cannot be refused */
-    GROWTH_REPLICATION, /* that, and compression */
+    GROWTH_REPLICATION, /* the disk, a failing disk, and compression */
 };
 
 /* The limit of a server that lends and borrows memory, or disk. */
@@ -50,7 +50,7 @@ struct lent_limit {
     uint64_t reachable_bytes;      /* and could get this much, if the other servers' data stays as it is */
     uint64_t kept_bytes;           /* above this, it gives up what it does not need */
     uint64_t groups, others_bytes; /* the shards that lend, or 0; what the other ones need */
-    /* Raises the first above what is used if there is room. It may open or close the offer ROOM_BORROW. */
+    /* Raises allotted_bytes above what is used, if there is room. May open or close the offer ROOM_BORROW. */
     void (*extend)(struct lent_limit *limit);
 };
 
@@ -79,15 +79,15 @@ struct memory_budget {
 
     bool unlimited; /* by replication: the primary enforces the limit */
 
-    /* By the memory watch; 0 in a simulation. */
+    /* Written by the memory watch; 0 in a simulation. */
     uint64_t machine_bytes, largest_maxmemory; /* of the machine or container, and what fits into it */
 
-    /* By compression. */
+    /* Written by compression. */
     size_t tolerated_bytes;    /* above the limit, for a copy that compresses less than its original */
-    bool has_grace;            /* they last only until the rounds after a load have ended */
+    bool has_grace;            /* tolerated_bytes last only until the rounds after a load have ended */
     int64_t replication_limit; /* a primary's stream waits above this */
 
-    /* By the disk. */
+    /* Written by the disk. */
     int64_t spill_limit;    /* values must leave above this */
     size_t overdraft_bytes; /* values of requests that are booked only because no other value can leave */
     size_t request_room;    /* reserved for replies and working memory */
@@ -96,7 +96,7 @@ struct memory_budget {
         int64_t share, used, needed; /* maxdisk, the file's size, and the least maxdisk for its values */
     } file;
 
-    /* By lending. */
+    /* Written by lending. */
     struct lent_limit *lent;      /* borrowed; NULL: the limit is maxmemory */
     struct lent_limit *lent_disk; /* borrowed; NULL: the limit is maxdisk */
     struct neighbours neighbours;
@@ -117,7 +117,7 @@ static inline void budget_book(struct memory_budget *b, enum budget_account acco
     b->booked_bytes += bytes - *booked;
     *booked = bytes;
 }
-/* The same for room that must stay free. */
+/* Like budget_book, for room that must stay free. */
 static inline void budget_reserve(struct memory_budget *b, size_t *reserved, size_t bytes) {
     must(*reserved <= b->reserved_bytes && bytes <= INT64_MAX);
     b->reserved_bytes += bytes - *reserved;
@@ -128,7 +128,7 @@ static inline void budget_reserve(struct memory_budget *b, size_t *reserved, siz
 static inline int64_t budget_used(const struct memory_budget *b) {
     return b->allocated->used + (int64_t)b->reserved_bytes - (int64_t)(b->booked_bytes + *b->working_bytes);
 }
-/* What that must fit into: maxmemory, unless memory is lent. 0: there is no limit. */
+/* The limit for budget_used: maxmemory, unless memory is lent. 0: there is no limit. */
 static inline uint64_t budget_limit(const struct memory_budget *b) {
     return b->lent ? b->lent->reachable_bytes : *b->maxmemory;
 }

@@ -6,7 +6,7 @@
 #define LZ4_HC_STATIC_LINKING_ONLY /* for LZ4_attach_HC_dictionary */
 #include <lz4hc.h>
 
-/* A shared LZ4 before 1.10 does not export it. Then the index is copied for each value. */
+/* A shared LZ4 before 1.10 does not export this function. Then the index is copied for each value. */
 #pragma weak LZ4_attach_HC_dictionary
 
 #define LEVEL           4 /* higher ones take twice the time, and gain 1 % */

@@ -43,12 +43,12 @@
 #define WAITED_BYTES_PER_VISIT 4     /* and for one more for so many bytes that it has freed */
 #define EARLY_BYTES_MAX        ((int64_t)64 << 20) /* a larger data set waits for an ordinary round */
 
-#define MARGIN_PERIODS     360 /* in which it shrinks to nothing: an hour */
+#define MARGIN_PERIODS     360 /* the margin shrinks to nothing in this many periods: an hour */
 #define MARGIN_SLACK_SHARE 128 /* of the limit is left above the data, for the clients that connect */
-#define BUFFER_BYTES       ((int64_t)2 << 20) /* are added to it */
+#define BUFFER_BYTES       ((int64_t)2 << 20) /* allowed for the connections that carry a copy */
 #define BUFFER_PERCENT_MAX 25
 #define TOO_LARGE_PERCENT  4 /* above the limit: within the margin, and more than plain data takes */
-#define LOAD_BUFFER_BYTES  ((int64_t)8 << 20) /* and so does it with the buffers of its loader */
+#define LOAD_BUFFER_BYTES  ((int64_t)8 << 20) /* allowed for a loader's buffers */
 
 /* --- memory --- */
 
@@ -79,7 +79,7 @@ static int64_t full_bytes(const struct compression *c) {
     return limit < machine ? limit : machine;
 }
 
-/* For the connections that carry a copy. */
+/* The memory that is allowed for the connections that carry a copy. */
 static int64_t buffer_bytes(const struct compression *c) {
     return num_clamp(rounds_percent_of_limit(c, BUFFER_PERCENT_MAX), 0, BUFFER_BYTES);
 }
@@ -113,7 +113,7 @@ static bool compresses_early(const struct compression *c) {
 
 /* --- the debt --- */
 
-/* Too few bytes are not worth a training. */
+/* Whether enough strings have arrived to be worth a training. */
 static bool has_debt(const struct compression *c) {
     return c->urgent.debt_bytes >= (c->encoder || may_need_excluded(c) ? 1 : TRAINING_DATA_BYTES_MIN);
 }
@@ -410,7 +410,8 @@ static void on_arrival(void *owner, const struct table_pos *pos) {
         rounds_compress_at_once(c, pos);
 }
 
-/* A file, a full sync or a slot move. A move gets no grace, because it is refused if it does not fit. */
+/* Called for each key of a file, a full sync or a slot move. A move gets no grace, because it is refused if
+ * it does not fit. */
 static void on_load(void *owner, const struct table_pos *pos) {
     struct compression *c = owner;
     if (c->parts.keyspace->account->used > c->parts.keyspace->compress_above && accepts(c, table_item(*pos)))

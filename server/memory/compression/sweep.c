@@ -48,7 +48,8 @@ static void prefetch_entries(const struct bucket *b) {
         prefetch(bucket_item(b, (unsigned)__builtin_ctz(slots)));
 }
 
-/* Returns whether it is through. Compressing one string takes as long as a request should wait. */
+/* Returns whether the bucket is finished. A visit may stop early, because compressing one string takes as
+ * long as a request should wait. */
 static bool visit_bucket(struct sweep *sweep, const struct table *t, const struct sweep_rules *rules) {
     if (sweep->bucket + 1 < t->buckets.count) prefetch_entries(table_bucket(t, sweep->bucket + 1));
     unsigned seen = 0;

@@ -1,4 +1,4 @@
-/* See info.h. A server that has never had a disk has none of them. */
+/* See info.h. A server that has never had a disk shows none of these fields. */
 #include "server/memory/disk/info.h"
 #include "common/metrics/info.h"
 #include "server/keyspace/disk/disk.h"

@@ -17,7 +17,7 @@ static void each(void *self, state_visitor *visit, void *arg) {
         visit(arg, &disk_mark_state, (struct slice){digits, num_format_uint64(digits, maxdisk)});
 }
 
-/* It warns at once, because the kernel may kill the server before the load ends. */
+/* A missing maxdisk is logged at once, because the kernel may kill the server before the load ends. */
 static void load(void *self, struct slice text) {
     struct disk_owner *o = self;
     if (num_parse_uint64(text.ptr, text.len, &o->marked_maxdisk) && o->marked_maxdisk && !o->conf.maxdisk)
@@ -37,7 +37,7 @@ static void replay(void *self, struct slice text, bool from_primary) {
 const struct state_kind disk_mark_state = {
     .name = "torc-maxdisk", .each = each, .load = load, .clear = clear, .replay = replay};
 
-/* Replicas have their own maxdisk, so the stream does not get it. */
+/* The mark stays out of the replication stream, because replicas have their own maxdisk. */
 void disk_journal_mark(struct disk_owner *o) {
     struct keyspace *ks = o->parts.keyspace;
     char digits[NUM_INT64_CHARS_MAX];

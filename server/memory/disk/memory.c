@@ -36,7 +36,7 @@ void disk_fill_facts(const void *owner, struct memory_facts *facts) {
 
 /* --- the limits --- */
 
-/* Values leave above this. */
+/* The used memory above which values go to disk. */
 int64_t disk_memory_limit(const struct disk_owner *o) {
     const struct memory_budget *b = o->parts.keyspace->budget;
     uint64_t limit = b->lent            ? b->lent->kept_bytes
@@ -58,8 +58,8 @@ static bool is_on_way_down(const struct disk_owner *o, int64_t limit) {
             evict_reclaimable_bytes(ks));
 }
 
-/* Writers wait above spill_limit. After the limit was lowered, that follows the used memory down, a margin
- * above it, so that no writer waits for the whole move. */
+/* Writers wait above spill_limit. After the memory limit was lowered, spill_limit stays a margin above the
+ * used memory and falls with it, so that no writer waits until all values have moved. */
 void disk_follow_limit(struct disk_owner *o) {
     struct keyspace *ks = o->parts.keyspace;
     struct memory_budget *b = ks->budget;
@@ -122,8 +122,8 @@ void disk_count_memory(struct disk_owner *o) {
                 bounded + ks->budget->overdraft_bytes + o->client_bytes);
 }
 
-/* Other values also make room for the exempt ones. During a full sync, that holds for the buffered writes of
- * the primary too. */
+/* Whether memory is near its limit. Exempt values count here, so that other values make room for them. During
+ * a full sync, the primary's buffered writes count too. */
 static bool is_near(struct disk_owner *o) {
     int64_t limit = disk_memory_limit(o);
     const struct keyspace *ks = o->parts.keyspace;
@@ -140,7 +140,8 @@ bool disk_must_spill(struct disk_owner *o) {
     return is_near(o) || o->disk->spills_all || o->disk->leaving;
 }
 
-/* That visits all clients, so it is repeated only after a tick, or when much has been allocated or freed. */
+/* The measurement visits all clients, so it is repeated only after a tick, or when much has been allocated or
+ * freed. */
 static size_t measure_clients(struct disk_owner *o) {
     const struct keyspace *ks = o->parts.keyspace;
     int64_t bytes = ks->account->used + (int64_t)disk_saved_bytes(ks);
@@ -152,7 +153,7 @@ static size_t measure_clients(struct disk_owner *o) {
            string_orphan_bytes() + busy_bytes(o->disk);
 }
 
-/* That visits all locked keys, so it is repeated only when the locks have changed. */
+/* The measurement visits all locked keys, so it is repeated only when the locks have changed. */
 static void measure_locks(struct disk_owner *o) {
     struct keyspace *ks = o->parts.keyspace;
     uint64_t version = (ks->txn.releases << 32) + ks->txn.locked_keys.count;

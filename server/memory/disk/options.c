@@ -89,7 +89,7 @@ static bool is_whole_blocks(void *self, const void *bytes, struct conf_error *er
     return *(const uint64_t *)bytes % 4096 == 0 || conf_fail(err, "argument must be a multiple of 4096");
 }
 
-/* The hidden ones are for tests. */
+/* The hidden options are for tests. */
 static const struct conf_option options[] = {
     CONF_OPT_MEMORY("maxdisk", struct disk_conf, maxdisk, 0, INT64_MAX, "0", .apply = disk_apply_options),
     CONF_OPT_STRING("disk-dir", struct disk_conf, dir, NULL, .flags = CONF_PROTECTED,

@@ -28,7 +28,7 @@
 #define SLICE_US         200
 #define URGENT_SLICE_US  1000 /* while writes wait */
 #define FETCH_US         1000
-#define STEPS_PER_LOOK   8 /* at the clock */
+#define STEPS_PER_LOOK   8 /* steps between two looks at the clock */
 #define REQUESTS_POLL_US 10000
 #define WALK_STALL_MS    10000
 #define FLUSHED_SHARE    8 /* of the file */
@@ -198,7 +198,7 @@ static enum room_offer guard_machine(struct disk_owner *o, enum room_offer room)
     return o->halts_loading ? OFFER_FAILING : room;
 }
 
-/* By the eviction of cold keys. */
+/* Whether the eviction of cold keys has made room in a full file. */
 static bool has_regained_room(const struct disk_owner *o) {
     return o->disk->is_full && o->parts.keyspace->budget->offers[ROOM_DISK] == OFFER_OPEN;
 }

@@ -63,7 +63,7 @@ struct disk_owner {
     size_t request_bytes;     /* values leave again when their requests have run */
 };
 
-/* What no single option shows. It needs no disk_start, so that --check finds it too. */
+/* Checks the options against each other. It needs no disk_start, so that --check can call it. */
 bool disk_check_options(const struct disk_owner *o, struct conf_error *err);
 /* A warning about options that are valid but hardly meant, or NULL. It needs no disk_start either. */
 const char *disk_advise(const struct disk_owner *o, const struct keyspace_conf *limits);
@@ -71,7 +71,7 @@ const char *disk_advise(const struct disk_owner *o, const struct keyspace_conf *
 bool disk_start(struct disk_owner *o, const struct disk_parts *parts);
 /* After the load at the start. Returns false, and has logged why, if a lower maxdisk would cost keys. */
 bool disk_accept_data(struct disk_owner *o, bool may_shrink);
-/* These two enclose keyspace_deinit. */
+/* Call the first of these two functions before keyspace_deinit, and the second after it. */
 void disk_drain(struct disk_owner *o);
 void disk_deinit(struct disk_owner *o);
 

@@ -15,7 +15,7 @@ struct disk_watch {
     uint64_t stuck_bytes; /* the memory in use when no value could leave in this round, or the least since */
 };
 
-/* At each tick. */
+/* Continues the round. Call it at each tick. */
 void disk_watch_memory(struct disk_watch *w, const struct disk *d, struct budget budget);
 /* The memory that the data would need if long strings could not leave; 0 if none is on disk. */
 uint64_t disk_watch_need_with_long_strings(const struct disk_watch *w, const struct disk *d);

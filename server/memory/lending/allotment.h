@@ -7,8 +7,8 @@
 
 struct allotment_facts {
     int64_t share;
-    int64_t allotment; /* so far */
-    int64_t held;      /* the same, or more if it uses more */
+    int64_t allotment; /* before this decision */
+    int64_t held;      /* the allotment, or what the server uses if that is more */
     int64_t spare;     /* the part of `held` that it can give up without a loss */
     int64_t entitled;  /* it gets this much whatever the others hold */
     int64_t cap;       /* what fits into its container; at least the share */
@@ -19,8 +19,8 @@ struct allotment_facts {
 
 struct allotment_limits {
     int64_t now;       /* the most that the server may take at once */
-    int64_t reachable; /* and after the others have given up what they can spare */
-    int64_t fair;      /* the most that leaves them what they ask for */
+    int64_t reachable; /* the most after the other servers have given up what they can spare */
+    int64_t fair;      /* the most that leaves the other servers what they ask for */
 };
 
 /* By how much an allotment runs ahead of what is used. */

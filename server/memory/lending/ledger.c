@@ -57,8 +57,8 @@ void ledger_follow_record(struct ledger *l, const struct record *r, const struct
 
 /* --- the board --- */
 
-/* The needs follow the cells of all ports, because release 0.4.0 has only the first three, and only for
- * memory. */
+/* The cells for needs come after the other cells of all ports. Release 0.4.0 knows only the first three cells
+ * of a port, and only for memory. */
 static unsigned cell_of(const struct ledger *l, const struct ledger_row *row, enum cell cell) {
     unsigned port = row->port;
     return l->resource * PORTS * CELLS +

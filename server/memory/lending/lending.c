@@ -108,7 +108,8 @@ static struct usage measure(const struct pool *p) {
                           b->offers[ROOM_DISK] == OFFER_OPEN ? MIN(b->needed_bytes, used) : used};
 }
 
-/* Nor does a full sync borrow disk for two copies. Its file becomes full instead, so the former data goes. */
+/* The largest possible allotment. A full sync borrows no disk for two copies of the data. Its file becomes
+ * full instead, so that the former data is dropped. */
 static int64_t cap_bytes(const struct pool *p) {
     const struct lending *l = p->lending;
     if (is_memory(p)) return MAX((int64_t)limits_largest_maxmemory(l->budget->machine_bytes), p->is.share);
@@ -147,7 +148,8 @@ static int64_t usable_bytes(const struct pool *p, int64_t bytes) {
     return is_memory(p) || d == NULL ? bytes : bytes - bytes % d->file.segment_bytes;
 }
 
-/* What the other servers must reckon with. A replica's growth in memory is covered by its primary. */
+/* The bytes that the other servers must count as taken. A primary's allotment covers the growth of its
+ * replicas' memory. */
 static int64_t held_bytes(const struct pool *p, int64_t allotment) {
     if (p->is.share == 0) return 0;
     if (!is_memory(p)) return MAX(p->is.used, usable_bytes(p, allotment));
@@ -159,7 +161,8 @@ static int64_t least_allotment(const struct pool *p) {
     return MAX(p->is.needed + allotment_step(p->is.share), p->former_allotment);
 }
 
-/* Memory can be taken at once. A file gets its whole share, because a full one costs more cleaning. */
+/* Memory is allotted just ahead of its use, because more can be taken at once. A file gets its whole share,
+ * because a full file costs more cleaning. */
 static int64_t preferred_allotment(const struct pool *p) {
     return MAX(least_allotment(p),
                is_memory(p) ? p->is.used + allotment_step(p->is.share) : MAX(p->is.used, p->is.share));
@@ -180,12 +183,14 @@ static int64_t entitled_bytes(const struct pool *p) {
         return MIN(preferred_allotment(p), former > share ? former + share / LEDGER_STORED_PARTS : share);
     }
     if (!own->is_primary) return p->totals.primary_allotment;
-    /* Otherwise a full machine could not be resharded, although the source frees as much afterwards. */
+    /* The target of a move is entitled to its share, although the source frees the keys only afterwards.
+     * Otherwise a full machine could not be resharded. */
     bool receives_slots = move_is_active(&r->move) && !move_plan_is_automatic(r->plan.id) &&
                           l->guard->group && strcmp(r->move.target, l->guard->group->name) == 0;
     /* A new shard's part of a full cache exceeds its share, and clients refill what the sources free. */
     if (!is_memory(p) && may_borrow(p)) share += share / MOVE_GROWTH_PARTS;
-    /* Nor may the second copy of those keys take the room that the other servers need meanwhile. */
+    /* Each server keeps the limit that it had before the move, so that the second copy of the moved keys
+     * takes none of its room. */
     bool is_resharded = io_now_us(l->io) < l->freed_us && !move_plan_is_automatic(r->plan.id);
     return MAX(is_resharded ? p->limit_before_move : 0, receives_slots ? share : 0);
 }
@@ -217,7 +222,7 @@ static struct allotment_limits read_limits(struct pool *p, bool is_lowered) {
     return allotment_limits(&facts, &p->totals);
 }
 
-/* It asks for its goal once half of its headroom is used up. */
+/* Publishes the allotment and the need. The server asks for `goal` once half of its headroom is used up. */
 static bool publish(struct pool *p, int64_t allotment, int64_t goal) {
     int64_t held = held_bytes(p, allotment);
     bool asks = allotment < goal && allotment < (least_allotment(p) + goal) / 2;
