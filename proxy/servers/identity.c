@@ -97,7 +97,8 @@ enum identity_result identity_check(const struct topology *map, struct upstream 
     u->identity.answered = true;
     u->identity.has_guard = parse_status(reply, &s);
     u->identity.in_cluster = s.redirects;
-    u->identity.finds_scripts = s.finds_scripts && s.member.len;
+    /* The proxy may get a new deployment's record before the server does. */
+    u->identity.finds_scripts = s.finds_scripts && (s.member.len || topology_is_deployment(map));
     u->identity.keeps_receipts = s.keeps_receipts;
     u->identity.is_loading = s.is_loading;
     u->identity.stepped_down = s.member.len && (!s.is_primary || s.fence_epoch > s.epoch);

@@ -81,6 +81,14 @@ def test_a_shard_for_two_cores_and_the_data_survives_other_cores(place, network)
     assert redis.Redis(password="another").dbsize() == len(KEYS)
 
 
+def test_a_new_deployment_loads_scripts_in_multi(place):
+    """The proxy usually connects to the servers before those are members."""
+    place.up("--shards", "2")
+    script = redis.Redis().register_script("return 7")
+    commands = redis.Redis().pipeline().incr("a").script_load(script.script).evalsha(script.sha, 1, "b")
+    assert commands.execute() == [1, script.sha, 7]
+
+
 def test_the_parent_restarts_follows_and_takes_over_children(place):
     parent = place.up("--shards", "2")
     redis.Redis().mset(KEYS)
