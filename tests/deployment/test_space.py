@@ -5,7 +5,7 @@ import re
 import pytest
 import redis
 
-from lib import Host, Operator, page_blocks, succeeds, wait_until
+from lib import Deployment, Host, Operator, page_blocks, succeeds, wait_until
 from lib.file_deployment import FileDeployment
 from lib.sessions import session
 
@@ -224,6 +224,18 @@ def test_a_snapshot_that_was_never_loaded_stays(sandbox):
     server.run("BGSAVE", "RECLAIM", "FORCE")
     wait_until(lambda: server.info("persistence")["reclaim_status"] == "ok", "it is done")
     assert (server.folder / "dump.rdb").read_bytes() == foreign
+
+
+def test_a_server_that_waits_for_its_sentinels_reclaims(sandbox):
+    deployment = Deployment(sandbox, {"a": 2}, sentinels=1, use_ctl=True, server_options=SMALL_AOF).start()
+    server, = deployment.replicas("a")
+    for node in deployment.sentinels[0], deployment.primary("a"), server:
+        node.kill()
+    server.start()
+    with pytest.raises(redis.BusyLoadingError, match="has restarted"):
+        server.client().bgsave()
+    assert sandbox.spawn("ctl", sandbox.program("torc-ctl"), "--server", server.address, "reclaim").wait() == 0
+    assert server.info("persistence")["reclaim_status"] == "ok"
 
 
 def follow(block, machine, sandbox, answer=""):

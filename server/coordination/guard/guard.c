@@ -27,6 +27,9 @@ static bool is_fenced_replica(void *owner) {
 static struct exec_verdict reject_data_commands(void *owner, struct call *call) {
     if (call->command_flags & COMMAND_LOADING) return EXEC_PASS;
     if (call->spec->id == CMD_PING && (call->session->flags & SESSION_SUBSCRIBED)) return EXEC_PASS;
+    /* A sentinel on the same full disk cannot end the fence until space is reclaimed. */
+    if (call->spec->id == CMD_BGSAVE && call->argc > 1 && slice_is(call->argv[1], "reclaim"))
+        return EXEC_PASS;
     return exec_refusal(
         "LOADING this server has restarted, and waits for its sentinels to say whether it is up to date");
 }
