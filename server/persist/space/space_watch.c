@@ -52,9 +52,11 @@ static void measure_files(void *self, struct loop *loop) {
     const struct persist *p = a->parts.persist;
     if (p->loading) return;
     if (w->data_bytes == 0) measure_loaded_files(w);
-    if (w->saves != p->stats.saves || w->rewrites != a->stats.rewrites) {
+    uint64_t finished = (p->stats.saves - w->saves) + (a->stats.rewrites - w->rewrites);
+    if (finished) {
         w->file_bytes = (uint64_t)(w->saves != p->stats.saves ? p->known.size : a->stats.base_size);
-        w->data_bytes = w->begun_data_bytes ? w->begun_data_bytes : data_bytes(w);
+        /* Of several files, only the first began at begun_data_bytes. */
+        w->data_bytes = finished == 1 && w->begun_data_bytes ? w->begun_data_bytes : data_bytes(w);
         w->saves = p->stats.saves;
         w->rewrites = a->stats.rewrites;
         w->begun_data_bytes = 0;
