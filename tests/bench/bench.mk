@@ -12,7 +12,6 @@ bench-commands: ## every command in each encoding, beside Redis 8.8 and Valkey 9
 bench-dashboards: ## long queries and exports in a full cache, through a failover
 bench-disk: ## values on disk, beside Kvrocks and memcached's extstore
 bench-encrypted: ## what TLS costs, beside Redis with the same certificates
-bench-evictions: ## evictions when large values displace small ones, beside Redis 8.8
 bench-failover: ## how long a group is without a primary that dies
 bench-files: ## bytes written, disk space and starts of a session store, beside Redis 8.8
 bench-floor: ## CPU above ok_server's, beside both peers, and the cost of hash slots
@@ -36,7 +35,7 @@ bench-disk bench-search: BENCH_LISTS = $@
 
 bench bench-commands bench-floor bench-limits bench-migration bench-mixes bench-persistence bench-replication \
     bench-libraries bench-search bench-workloads: BENCH_PEERS := redis8 valkey
-bench-applications bench-evictions bench-files bench-queues: BENCH_PEERS := redis8
+bench-applications bench-files bench-queues: BENCH_PEERS := redis8
 bench-disk: BENCH_PEERS := kvrocks
 
 bench: BENCH_HELPERS := bench-programs
