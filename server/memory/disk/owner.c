@@ -176,8 +176,7 @@ static enum room_offer room_after(struct disk_owner *o, enum spill_result result
 static enum room_offer guard_machine(struct disk_owner *o, enum room_offer room) {
     const struct keyspace *ks = o->parts.keyspace;
     int64_t used = budget_used(ks->budget);
-    bool had_halted = o->halts_loading;
-    bool outgrows = (room == OFFER_NONE || had_halted) && o->conf.maxdisk &&
+    bool outgrows = (room == OFFER_NONE || o->halts_loading) && o->conf.maxdisk &&
                     (ks->budget->unlimited || *o->parts.loading) && !(ks->shadow && keyspace_count(ks)) &&
                     used - ks->budget->spill_limit / SLACK_SHARE > ks->budget->spill_limit;
     const char *cause =
@@ -188,13 +187,14 @@ static enum room_offer guard_machine(struct disk_owner *o, enum room_offer room)
                     "%s. A load or a replica leaves out no key, so memory grows beyond maxmemory. Raise %s",
                     cause, o->disk->is_full ? "maxdisk" : "maxmemory");
     o->has_outgrown = outgrows || (o->has_outgrown && used > ks->budget->spill_limit);
-    if (o->halts_loading && !had_halted)
+    if (o->halts_loading && !o->has_halted)
         log_warning(o->parts.log,
                     "%s, and the data nears the %llu MB of the machine or container. The load or the "
                     "primary's stream waits until you %s",
                     cause, (unsigned long long)(ks->budget->machine_bytes >> 20),
                     o->disk->is_full ? "raise maxdisk, or give the server more memory"
                                      : "give the server more memory");
+    o->has_halted = o->halts_loading || (o->has_halted && o->has_outgrown);
     return o->halts_loading ? OFFER_FAILING : room;
 }
 

@@ -47,6 +47,7 @@ struct disk_owner {
     bool has_outgrown; /* a load or a primary's stream has taken memory beyond the limit, which is logged once
                         */
     bool halts_loading; /* and has reached the machine's memory */
+    bool has_halted;    /* halts_loading was logged since has_outgrown was set */
     bool is_stuck;      /* memory is nearly full, and no value can leave */
     uint64_t measured_locks;
     size_t locked_bytes, client_bytes; /* exempt while no value can leave; see memory.c */
