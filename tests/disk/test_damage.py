@@ -157,7 +157,8 @@ def read_one(server):
 
 
 def fail_a_save(server):
-    assert not saves(server)
+    """If the value was repaired during its read, the snapshot starts again instead of failing."""
+    assert not saves(server) or "Saving is put off: a value cannot be read" in server.log()
 
 
 @pytest.mark.parametrize("index", [pytest.param(0, id="primary"), pytest.param(1, id="replica")])
