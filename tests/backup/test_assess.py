@@ -222,7 +222,8 @@ def test_every_changed_option_is_named_and_the_trial_gets_it(sandbox, redis8):
     words = shlex.split(report["next"][0])
     target = import_as_advised(sandbox, report, *words[words.index("torc.log") + 1:])
     assert {name: target.client().config_get(name)[name] for name in changes} == changes
-    assert report["memory_bytes"] == pytest.approx(target.info("memory")["used_memory"], rel=0.15)
+    wait_until(lambda: report["memory_bytes"] == pytest.approx(target.info("memory")["used_memory"], rel=0.15),
+               "the buffers of the import are freed, and the memory is as predicted")
 
 
 def test_the_trial_does_not_get_a_priority_that_prevents_failover(sandbox):
