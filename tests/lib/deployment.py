@@ -84,6 +84,7 @@ class Deployment:
                 self.set_down_after(10000, group)
         wait_until(self.is_bootstrapped, "the sentinels have finished the bootstrap")
         self.start_proxy(self.proxy)
+        wait_until(self.takes_shared_changes, "the servers take changes of users and options")
         self.wait_for_writes()
         return self
 
@@ -177,6 +178,13 @@ class Deployment:
         records = [Record(sentinel.run("SENTINEL", "RECORD")) for sentinel in self.sentinels]
         return (len({record.text for record in records}) == 1 and self.is_healthy() and
                 all(records[0].groups[name].run_id or not servers[0].is_torc for name, servers in self.groups.items()))
+
+    def takes_shared_changes(self):
+        """A server refuses GUARD SYNC until it is a member, and shared changes until a sentinel has repeated that command."""
+        def awaits_sync(server):
+            syncs = server.info("commandstats").get("cmdstat_guard|sync")
+            return syncs and syncs["calls"] == syncs["failed_calls"] and "errorstat_TRYAGAIN" in server.info("errorstats")
+        return not any(map(awaits_sync, self.servers))
 
     def accepts_writes(self):
         client = self.proxy.client()
