@@ -47,7 +47,7 @@ UNORDERED = ("set", "hash", "dated", "list", "paths")  # DUMP depends on how the
 FIRST_KEY = "8209"  # in slot 8192, where a snapshot of the shard begins
 FILL = """for n = 1, ARGV[1] do for i = 2, #ARGV do redis.call(unpack(cjson.decode((ARGV[i]:gsub('#', n))))) end end"""
 RUN = "for _, words in ipairs(cjson.decode(ARGV[1])) do redis.pcall(unpack(words)) end"
-MEASURE = """local function used() return redis.call('INFO', 'memory'):match('used_memory:(%d+)') end
+MEASURE = """local function used() collectgarbage() return redis.call('INFO', 'memory'):match('used_memory:(%d+)') end
 local before = used()
 for _, words in ipairs(cjson.decode(ARGV[1])) do redis.call(unpack(words)) end
 return used() - before"""
