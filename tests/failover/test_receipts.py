@@ -516,6 +516,18 @@ def test_finished_jobs_leave_the_servers(sandbox):
         wait_until(lambda s=server: s.run("SAVE") and b"secret" not in (s.folder / "dump.rdb").read_bytes(), "a snapshot has no job")
 
 
+@pytest.mark.parametrize("command, reply", [(("KEYS", "j*"), [b"job"]), (("SCAN", 0, "MATCH", "j*", "COUNT", 99999), [b"0", [b"job"]])])
+def test_a_read_of_all_keys_is_repeated_after_unconfirmed(sandbox, command, reply):
+    deployment = start(sandbox)
+    primary = deployment.primary("a")
+    primary.run("CONFIG", "SET", "min-replicas-ack", 3, "min-replicas-ack-timeout", 50)
+    assert read_or_error(send(primary.connect(), "SET", "job", 1)).startswith("UNCONFIRMED")
+    reader = send(deployment.proxy.connect(), *command)
+    wait_until(lambda: primary.info("errorstats")["errorstat_UNCONFIRMED"] != "count=1", "the read is refused too")
+    primary.run("CONFIG", "SET", "min-replicas-ack", 0)
+    assert reader.read() == reply
+
+
 def test_an_inquiry_delays_no_other_key(sandbox):
     """While replicas are missing, only the keys with unconfirmed writes wait for them."""
     deployment = start(sandbox)

@@ -17,6 +17,10 @@ bool merge_is_outage(const struct buf *reply) {
     return false;
 }
 
+bool merge_repeats_read(const struct buf *reply) {
+    return merge_is_outage(reply) || resp_is_error(buf_slice(reply), ERROR_UNCONFIRMED);
+}
+
 static bool is_null(const struct buf *reply) {
     return (reply->len >= 3 && reply->ptr[0] == '_') ||
            (reply->len >= 4 && memcmp(reply->ptr + 1, "-1", 2) == 0);
