@@ -528,6 +528,20 @@ def test_a_read_of_all_keys_is_repeated_after_unconfirmed(sandbox, command, repl
     assert reader.read() == reply
 
 
+def test_a_batch_outlasts_a_crash_before_its_first_command(sandbox):
+    """A batch waits for the reply to its MULTI if no earlier batch has used the connection."""
+    deployment = start(sandbox, {"a": 1, "b": 1, "c": 3})
+    a, b, c = (key_on(deployment, group) for group in "abc")
+    client, coordinator = deployment.proxy.connect(), deployment.primary("c")
+    assert multi(client, ["GET", b], ["GET", c]) == [None, None]
+    wait_until_settled(deployment)
+    coordinator.pause()
+    client.socket.sendall(b"".join(encode(words) for key in (b, c, c) for words in (["MULTI"], ["INCR", a], ["INCR", key], ["EXEC"])))
+    assert [client.read() for _ in range(4)][3] == [1, 1]
+    coordinator.kill()
+    assert [read_or_error(client) for _ in range(8)][3::4] == [[2, 1], [3, 2]]
+
+
 def test_an_inquiry_delays_no_other_key(sandbox):
     """While replicas are missing, only the keys with unconfirmed writes wait for them."""
     deployment = start(sandbox)

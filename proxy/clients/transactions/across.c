@@ -30,7 +30,8 @@
 #define MAJORITY_LEAD    4  /* keys that a shard must have more than all others together */
 #define OWNER_CHECKS_MAX 64 /* keys whose owner is looked for after a server has disagreed with the map */
 
-#define JOINED_EXEC SLICE("*2\r\n$4\r\nEXEC\r\n$11\r\n" EXEC_JOINED "\r\n")
+#define SHARD_DOWN_REPLY "-CLUSTERDOWN a shard of these keys is down. Nothing was executed\r\n"
+#define JOINED_EXEC      SLICE("*2\r\n$4\r\nEXEC\r\n$11\r\n" EXEC_JOINED "\r\n")
 
 struct across {
     struct across_request request; /* without its text */
@@ -374,7 +375,7 @@ static void on_reply(struct request *r) {
         await_colocation(a->clients->thread, &a->retry);
     } else if (exec_errors_has(&r->reply, ERROR_TRYAGAIN) && down_shard(a)) {
         /* The holder of the lock probably waits for that shard too. */
-        set_error(a, SLICE("-CLUSTERDOWN a shard of these keys is down. Nothing was executed\r\n"));
+        set_error(a, SLICE(SHARD_DOWN_REPLY));
         retry_later(a);
     } else if (is_passing_error(a, r)) {
         set_error(a, buf_slice(&r->reply));
@@ -464,8 +465,13 @@ static struct request *send_commands_and_exec(struct across *a) {
     return last;
 }
 
+/* No command has followed this MULTI yet, so a lost connection leaves no doubt. */
 static void on_first_multi(struct request *r) {
     struct across *a = r->owner;
+    if (r->flags & REQUEST_FAILED && request_has_error(r, ERROR_MAY_HAVE_RUN)) {
+        buf_clear(&r->reply);
+        buf_append_str(&r->reply, SHARD_DOWN_REPLY);
+    }
     if (a->backend == NULL || r->reply.ptr[0] == '-') {
         on_reply(r);
         return;
