@@ -22,6 +22,8 @@
 #include <unistd.h>
 
 #define TICK_US 50000
+/* A tick waits so long for the next decision, because one wake-up for both costs less than two. */
+#define TICK_SLACK_US 5000
 /* Delay of the next tick after a lost connection, to learn quickly whether the server is dead. */
 #define EARLY_TICK_US 1000
 #define STALL_US      100000 /* a tick that is this late means that the process was stalled */
@@ -256,11 +258,6 @@ static void arm_decision_timer(struct service *s) {
         io_timer_set(s->io, &s->decision, at_us + s->monitored.watch.stalled_us);
 }
 
-static void on_decision(struct io_timer *timer) {
-    struct service *s = LIST_OWNER(timer, struct service, decision);
-    if (!s->stopping) controller_tick(s->controller, now_of(s));
-}
-
 static void on_tick(struct io_timer *timer) {
     struct service *s = LIST_OWNER(timer, struct service, tick);
     /* Negative for an early tick. */
@@ -268,7 +265,7 @@ static void on_tick(struct io_timer *timer) {
     if (late_us > STALL_US) s->monitored.watch.stalled_us += late_us;
     bool second = now_us / 1000000 != s->ticked_us / 1000000;
     s->ticked_us = now_us;
-    io_timer_set(s->io, timer, now_us + TICK_US);
+    io_timer_set(s->io, timer, now_us + TICK_US + TICK_SLACK_US);
     s->monitored.watch.wants_early_tick = false;
     monitored_tick(&s->monitored);
     peers_tick(&s->peers);
@@ -296,6 +293,13 @@ static void on_tick(struct io_timer *timer) {
     clients_tick(&s->clients);
     tls_look_at_files(&s->options.tls);
     scripts_tick(&s->events.scripts);
+}
+
+static void on_decision(struct io_timer *timer) {
+    struct service *s = LIST_OWNER(timer, struct service, decision);
+    if (s->stopping) return;
+    if (io_now_us(s->io) - s->ticked_us >= TICK_US) on_tick(&s->tick);
+    controller_tick(s->controller, now_of(s));
 }
 
 /* --- start and stop --- */
