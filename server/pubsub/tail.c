@@ -340,7 +340,7 @@ static uint64_t count_equal_messages(struct tail *t, const struct session *s, ui
 uint64_t tail_identify(struct pubsub *ps, struct slice channel, struct slice text) {
     const struct session *s = exec_running_session(ps->exec);
     if (s == NULL || s->numbering == NULL || (ps->bundle && ps->bundle != &ps->turn_bundle))
-        return rng_next(&ps->keyspace->rng) | 1;
+        return rng_next(&ps->tail.ids) | 1;
     struct receipt_name name = numbered_name(s->numbering);
     uint64_t request = XXH3_64bits_withSeed(&(uint64_t){htole64(name.number)}, sizeof(uint64_t), name.sender);
     uint64_t hash =
@@ -473,6 +473,7 @@ const struct module tail_module = {
 
 void tail_start(struct pubsub *ps, const struct tail_parts *parts) {
     ps->tail.parts = *parts;
+    rng_seed(&ps->tail.ids, rng_next(&ps->keyspace->rng));
     list_init(&ps->tail.unrelayed);
     map_init(&ps->tail.unrelayed_by_id, 0);
 }

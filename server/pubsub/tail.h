@@ -38,6 +38,7 @@ struct tail {
     unsigned newer_seconds;
     size_t booked_bytes;
     uint64_t next, complete_from, journaled_until;
+    struct rng ids; /* not the keyspace's generator, whose draws a transaction across shards repeats */
 
     /* Of the current term: */
     uint64_t term_start;     /* 0: this server is not the primary */
