@@ -163,6 +163,7 @@ bool work_allow_early_end(struct work *w, bool measured) {
     for (size_t i = 0; i < w->command_count; i++)
         if (!work_is_script(w->commands[i].words.spec)) return false;
     w->may_end_early = true;
+    w->needs_trial = true; /* a script that works only on one shard must be undone, and sent by itself */
     w->measured = measured;
     return true;
 }
