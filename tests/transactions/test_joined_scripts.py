@@ -175,3 +175,22 @@ def test_a_shard_of_the_last_release(sandbox, latest_release, old):
     deployment = Deployment(sandbox, dict.fromkeys("abc", 1), use_ctl=True, tolerant=True, server_options=CLUSTER_MODE)
     deployment.groups[old][0].program = latest_release / "torc-server"
     add_jobs(deployment.start(replicate=False).proxy.connect(), (A, C))
+
+
+def test_each_script_delivers_its_message(deployment):
+    c, subscriber = deployment.proxy.connect(), deployment.proxy.connect()
+    subscriber.run("SUBSCRIBE", "news")
+    c.run("RPUSH", A, *["x" * 100] * 100)  # so large that it stays on its shard
+    text = "redis.call('RPUSH', KEYS[1], 1) redis.call('INCR', KEYS[2]) redis.call('PUBLISH', 'news', ARGV[1])"
+    answers(c, [*(script(text, arguments=[n]) for n in range(40)), ("PUBLISH", "news", "end")])
+    assert list(iter(lambda: subscriber.read()[2], b"end")) == [b"%d" % n for n in range(40)]
+
+
+def test_each_script_has_its_own_time(deployment):
+    text = "local now = redis.call('TIME') redis.call('INCR', KEYS[2]) return redis.call('ZADD', KEYS[1], now[1], now[1] .. '.' .. now[2])"
+    assert answers(deployment.proxy.connect(), [script(text)] * 100) == [1] * 100
+
+
+def test_a_script_may_still_call_what_only_one_shard_allows(deployment):
+    own = script("redis.call('INCR', KEYS[1]) redis.call('SLOWLOG', 'LEN') return redis.call('INCR', KEYS[1])", (A,))
+    assert answers(deployment.proxy.connect(), [script(INCR_BOTH), script(INCR_BOTH), own]) == [1, 2, 4]

@@ -119,8 +119,10 @@ static void cmd_info(struct call *call) {
     buf_deinit(&text);
 }
 
+/* Programs use the reply as a unique value, so each request reads the clock anew. A script does so itself. */
 static void cmd_time(struct call *call) {
     struct system *sys = call->module;
+    if (!(call->flags & CALL_IN_EXEC)) io_wall_advance(sys->io);
     int64_t now_us = io_wall_us(sys->io);
     resp_array(call->reply, 2);
     resp_bulk_int(call->reply, now_us / 1000000);

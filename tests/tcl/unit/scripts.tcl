@@ -227,6 +227,16 @@ start_server {tags {scripting}} {
         assert_equal {{1-1 {f v}}} [lindex [r eval $read_group 1 s{t}] 0 1]
     } {} {since:8.0}
 
+    test "Pipelined requests and scripts each get their own TIME" {
+        set rd [redis_deferring_client]
+        $rd write [string repeat "TIME\r\nEVAL \"return redis.call('TIME')\" 0\r\n" 100]
+        $rd flush
+        set times {}
+        for {set i 0} {$i < 200} {incr i} { lappend times [$rd read] }
+        $rd close
+        llength [lsort -unique $times]
+    } 200
+
     test "Time is frozen during a script" {
         r eval {
             local before = redis.call('time')
