@@ -292,7 +292,8 @@ static bool claim_at_start(struct persist *p) {
     p->is_second = !ok && p->may_be_second && !replaces_holder(p, &why);
     if (p->is_second) {
         log_warning(p->log,
-                    "This server saves to %s, because %s. Give it a `dir` or a `dbfilename` of its own.",
+                    "This server saves to %s, because %s. Give it a `dir` or a `dbfilename` of its own, or a "
+                    "restart can give both servers the data of the one that has saved last.",
                     own_path, buf_cstr(&why));
         if (!has_own) conf_string_set(&p->first_name, p->conf.dbfilename);
         conf_string_set(&p->conf.dbfilename, buf_cstr(&own));
