@@ -28,9 +28,9 @@ static const char usage_tail[] =
     "A sentinel is host:port (default 127.0.0.1:26379). --yes skips confirmations, and --dry-run shows a\n"
     "change without making it. For TLS, use --tls with --cacert file, --cert file, --key file as in\n"
     "redis-cli. If the servers have a password, give --server-password and --server-user; create passes\n"
-    "them to each sentinel. For status, check, top, backup, restore, compare, import, abandon and verify,\n"
-    "--server host:port names a server without sentinels, and --group name picks one of several groups\n"
-    "that have no slots.\n"
+    "them to each sentinel. For status, check, top, backup, restore, compare, import, abandon, verify and\n"
+    "reclaim, --server host:port names a server without sentinels, and --group name picks one of several\n"
+    "groups that have no slots.\n"
     "--password-file and --server-password-file, or the variables REDISCLI_AUTH and TORC_SERVER_PASSWORD,\n"
     "keep the two passwords off the command line.\n";
 
