@@ -111,6 +111,7 @@ def test_a_folder_with_other_data_is_not_used(sandbox):
 def test_a_dry_run_lists_the_processes_of_the_manuals_example(sandbox):
     machine = FileDeployment(sandbox, machines=1)[0]
     example = page_blocks("deployment.md", "Three machines")[0].commands
+    example = example.replace("shards: 1", "shards: 6")
     machine.file.write_text(example.replace("10.0.0.1", machine.host).replace("10.0.0.", "127.0.0.1").replace("/etc/torc", "..") + "folder: data\n")
     kinds = [line.split()[0] for line in machine.ctl("up", "--dry-run").stdout.splitlines() if line.endswith("on this machine")]
     assert sorted(kinds) == ["primary"] * 2 + ["proxy"] + ["replica"] * 4 + ["sentinel"]

@@ -51,7 +51,7 @@ def test_examples_name_the_tested_library():
 
 @pytest.mark.quick
 def test_the_list_of_programs_has_the_tested_versions():
-    page = (ROOT / "docs/getting-started/try-your-application.md").read_text().lower()
+    page = (ROOT / "tests/applications/README.md").read_text().lower()
     tested = json.loads((ROOT / "tests/interop/package.json").read_text())["dependencies"]
     tested["redisvl"] = re.search(r"=redisvl=([\d.]+)", (ROOT / "deps/peers").read_text())[1]
     for name in tested.keys() - {"@langchain/core", "mqtt", "zod"}:  # these do not connect to Torc
