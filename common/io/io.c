@@ -239,9 +239,7 @@ int64_t io_now_refresh(struct io *io) {
 }
 
 void io_wall_advance(struct io *io) {
-    int64_t before_us = io->wall_us;
-    io->ops->clocks(io);
-    io->wall_us += io->wall_us == before_us && io->ops->id != IO_ENGINE_SIM;
+    io->wall_us += io->ops->id != IO_ENGINE_SIM;
 }
 
 int64_t io_elapsed_us(const struct io *io) {

@@ -119,7 +119,8 @@ static void cmd_info(struct call *call) {
     buf_deinit(&text);
 }
 
-/* Programs use the reply as a unique value, so each request reads the clock anew. A script does so itself. */
+/* Programs use the reply as a unique value, so each request and each script advances the turn's time. Reading
+ * the clock anew would disagree with the time by which keys expire in this turn. */
 static void cmd_time(struct call *call) {
     struct system *sys = call->module;
     if (!(call->flags & CALL_IN_EXEC)) io_wall_advance(sys->io);

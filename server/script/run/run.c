@@ -553,8 +553,8 @@ int run_command(lua_State *L, bool raise) {
         push_rejection(r, L, &call, error);
         return raise ? lua_error(L) : 1;
     }
-    if (unlikely(call.spec->id == CMD_TIME) && !r->has_read_clock) {
-        r->has_read_clock = true;
+    if (unlikely(call.spec->id == CMD_TIME) && !r->has_own_time) {
+        r->has_own_time = true;
         io_wall_advance(r->parts.io);
     }
     if (call.spec->flags & COMMAND_WRITE) r->wrote = true;
@@ -608,7 +608,7 @@ static void begin(struct runner *r, struct vm *vm, struct call *call) {
         ks->conf.maxmemory != 0 ? budget_script_bytes(ks->budget) : r->half_ram_bytes;
     r->vm = vm;
     r->call = call;
-    r->slow = r->killed = r->wrote = r->has_effects = r->has_read_clock = r->met_readonly = false;
+    r->slow = r->killed = r->wrote = r->has_effects = r->has_own_time = r->met_readonly = false;
     r->looks_ahead = false;
     r->slot = -1;
     r->due = UINT64_MAX;

@@ -79,11 +79,11 @@ struct runner {
     bool read_only;
     bool loading; /* a library is being loaded */
     bool wrote;
-    bool has_effects;    /* it has written or published */
-    bool has_read_clock; /* at its first TIME; later ones give the same time */
-    uint64_t variables;  /* see follow_variables; 0: they need no watching */
-    bool met_readonly;   /* a command was refused because this server is not the primary */
-    bool slow;           /* past busy-reply-threshold: other clients get BUSY */
+    bool has_effects;   /* it has written or published */
+    bool has_own_time;  /* at its first TIME; later ones give the same time */
+    uint64_t variables; /* see follow_variables; 0: they need no watching */
+    bool met_readonly;  /* a command was refused because this server is not the primary */
+    bool slow;          /* past busy-reply-threshold: other clients get BUSY */
     bool killed, abandoned;
     bool looks_ahead;      /* its trial has failed, and it runs on only to find more keys */
     bool no_memory;        /* maxmemory was reached when it began */
