@@ -194,3 +194,31 @@ def test_each_script_has_its_own_time(deployment):
 def test_a_script_may_still_call_what_only_one_shard_allows(deployment):
     own = script("redis.call('INCR', KEYS[1]) redis.call('SLOWLOG', 'LEN') return redis.call('INCR', KEYS[1])", (A,))
     assert answers(deployment.proxy.connect(), [script(INCR_BOTH), script(INCR_BOTH), own]) == [1, 2, 4]
+
+
+@pytest.mark.parametrize("queue", [A, C], ids=["participant", "coordinator"])
+def test_blocked_workers_are_served_between_the_scripts(deployment, queue):
+    workers = [deployment.proxy.connect() for _ in range(10)]
+    for worker in workers:
+        worker.send("BRPOP", queue, 0)
+    wait_until(lambda: sum(server.info("clients")["blocked_clients"] for server in deployment.servers) == 10, "all workers block")
+    capped = "redis.call('INCR', KEYS[2]) redis.call('LPUSH', KEYS[1], ARGV[1]) redis.call('LTRIM', KEYS[1], 0, 2)"
+    answers(deployment.proxy.connect(), [script(capped, (queue, B), [n]) for n in range(10)])
+    assert sorted(int(worker.read()[1]) for worker in workers) == list(range(10))
+
+
+def test_a_participant_keeps_to_its_memory_limit(deployment):
+    participant = deployment.primary("shard0")
+    limit = participant.info("memory")["used_memory"] + 2 ** 21
+    deployment.proxy.run("CONFIG", "SET", "maxmemory", limit)
+    grow = "redis.call('SETBIT', KEYS[1], 8 * 2 ^ 20, 1) return redis.call('EXISTS', KEYS[2])"
+    replies = answers(deployment.proxy.connect(), [script(grow, (A + str(n), C)) for n in range(60)])
+    assert "OOM" in str(replies[-1]) and participant.run("DBSIZE") < 6
+
+
+def test_time_agrees_with_the_expiry_of_keys(deployment):
+    text = """for i = 1, 300000 do math.sin(i) end
+    local now = redis.call('TIME') redis.call('SET', KEYS[1], 1, 'PX', 100000) redis.call('EXISTS', KEYS[2])
+    return redis.call('PEXPIRETIME', KEYS[1]) - now[1] * 1000 - math.floor(now[2] / 1000)"""
+    ttls = sorted(answers(deployment.proxy.connect(), [script(text)] * 60))
+    assert abs(ttls[30] - 100000) <= 2

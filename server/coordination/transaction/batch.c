@@ -240,6 +240,7 @@ void batch_take_conditions(struct batch *b, size_t shard, struct slice body) {
     enum link_span span = (enum link_span)fields_number(&in, LINKS_ANYWHERE);
     if (span > b->link_span) b->link_span = span;
     b->shards[shard].link->is_uncontended = fields_number(&in, 1);
+    b->may_wake_clients |= !fields_number(&in, 1);
 }
 
 /* `shard` is shard_count for the coordinator. */

@@ -366,6 +366,12 @@ static bool needs_reserved_key(const struct batch *b) {
             discovery_reserves(&b->coordinator->line, b->own_keys.keys, b->own_keys.count));
 }
 
+/* They must be served between two scripts, because the second may trim or count what the first has pushed. */
+static bool would_delay_blocked_clients(const struct batch *b) {
+    return first_request(b)->joined_scripts && !b->read_only &&
+           (b->may_wake_clients || key_list_has_blocked_client(&b->own_keys, b->parts->keyspace));
+}
+
 /* Returns false if the batch has ended. A group without slots is missing from the records of the others, so
  * their inquiries could not reach it. */
 static bool admit(struct batch *b) {
@@ -376,6 +382,8 @@ static bool admit(struct batch *b) {
             : admission_refuses_writes(parts, memory_use_is_gated(parts->keyspace, own_memory_use(b)));
     if (error)
         abort_and_fail(b, slice_of(error));
+    else if (would_delay_blocked_clients(b))
+        abort_and_fail(b, SLICE(NOT_JOINED_ERROR));
     else if (parts->service != SERVICE_NORMAL)
         abort_and_retry(b, SLICE(HANDOVER_ERROR));
     else if (watchers_saw_change(parts, buf_slice(&first_request(b)->watchers)))
@@ -808,7 +816,7 @@ static void check_time(struct coordinator *c, struct batch *b) {
     } else if (b->stage == BATCH_PREPARING || b->stage == BATCH_QUEUED) {
         const char *error = b->stage == BATCH_PREPARING ? b->shards[voter].link->error : "";
         bool is_over = first->session == NULL || now_us(c) >= first->deadline_us;
-        if (b->request_count == 1 ? is_over : age_us >= SPLIT_US)
+        if (b->request_count == 1 && !first->joined_scripts ? is_over : age_us >= SPLIT_US)
             abort_and_fail(b, slice_of(*error ? error : TIMEOUT_ERROR));
     } else if (b->stage == BATCH_ASKING) {
         if (b->asked_us == 0) b->asked_us = now_us(c);

@@ -10,8 +10,10 @@
 #include "server/keyspace/request/working.h"
 #include "server/memory/budget/budget.h"
 
-#define JOINED_RUN_US      50000
-#define JOINED_REPLY_BYTES 65536 /* far below what a receipt can hold */
+#define JOINED_RUN_US       50000
+#define JOINED_REPLY_BYTES  65536     /* far below what a receipt can hold */
+#define JOINED_GROWTH_BYTES (1 << 20) /* a participant has checked its memory only before the first script   \
+                                       */
 
 /* A borrowed key that is due must expire once: here, before a command at its participant meets it. */
 static void expire_borrowed_keys(struct work *w, const struct work_step *step) {
@@ -169,9 +171,10 @@ bool work_allow_early_end(struct work *w, bool measured) {
 }
 
 /* Between two requests, a server can serve other clients, send replies and make room. */
-static bool needs_pause(const struct work *w, struct budget *time) {
+static bool needs_pause(const struct work *w, struct budget *time, int64_t used_before) {
     const struct keyspace *ks = w->context->keyspace;
     return !budget_allows(time) || w->shards[OWN_PART].replies.len > JOINED_REPLY_BYTES ||
+           ks->account->used - used_before > JOINED_GROWTH_BYTES ||
            (ks->conf.maxmemory && budget_excess(ks->budget));
 }
 
@@ -179,9 +182,11 @@ static void execute_commands(struct work_effects *fx) {
     struct work *w = fx->work;
     const struct keyspace *ks = w->context->keyspace;
     struct budget time = budget_for(w->measured, JOINED_RUN_US);
+    int64_t used_before = ks->account->used;
     for (size_t i = 0; i < w->command_count - w->omitted_count && !(ks->trial && ks->trial->stopped); i++) {
         execute_command(fx, &w->commands[i]);
-        if (w->may_end_early && needs_pause(w, &time)) w->omitted_count = w->command_count - i - 1;
+        if (w->may_end_early && needs_pause(w, &time, used_before))
+            w->omitted_count = w->command_count - i - 1;
     }
     /* Discovered keys belong to the last script, so run_step has not noted them. */
     for (size_t i = 0; w->omitted_count && !w->read_only && i < w->key_count; i++)
