@@ -180,8 +180,9 @@ class Scene:
         return {key: one for key, one in listed().items() if key in before}
 
     def errors(self, may_lose):
-        """The proxies' counts of error replies, and the programs' logs. A worker may complain that a write of its job was lost."""
-        return {**{machine.host: machine.client().info("errorstats") for machine in self.deployment.machines},
+        """The proxies' counts of error replies, and the programs' logs. A worker may complain that a write of its job was lost.
+        Libraries answer NOSCRIPT by sending the script, at its first use or once the servers that had it have restarted."""
+        return {**{machine.host: machine.client().info("errorstats") | {"errorstat_NOSCRIPT": None} for machine in self.deployment.machines},
                 **{process.name: USUAL_OUTPUT.sub("", process.log()) for one in self.applications for process in one.processes
                    if not (may_lose and isinstance(one, Queue))}}
 
