@@ -168,7 +168,7 @@ static uint64_t passing_excess(struct shards *s) {
     uint64_t excess = 0;
     for (struct shard *sh = s->all; sh < s->all + s->count; sh++)
         if (shard_number(sh, "compression_dictionaries") || is_in_state(sh, "training") ||
-            facts_of(sh).machine_disk_capacity)
+            is_in_state(sh, "too-little-data") || facts_of(sh).machine_disk_capacity)
             excess += bytes_above(used_with_excess(sh), fits_limit(facts_of(sh).limit, FITS_WRITE));
     return excess;
 }
