@@ -12,8 +12,7 @@
 
 #define JOINED_RUN_US       50000
 #define JOINED_REPLY_BYTES  65536     /* far below what a receipt can hold */
-#define JOINED_GROWTH_BYTES (1 << 20) /* a participant has checked its memory only before the first script   \
-                                       */
+#define JOINED_GROWTH_BYTES (1 << 20) /* participants check their memory only before the first script */
 
 /* A borrowed key that is due must expire once: here, before a command at its participant meets it. */
 static void expire_borrowed_keys(struct work *w, const struct work_step *step) {
