@@ -759,7 +759,8 @@ static bool keeps_order(struct way *way) {
 /* Only a run of simple commands in one database is taken for bulk work, whose signals may change places. */
 static bool ends_alternation(const struct way *way) {
     const struct footprint *f = &way->footprint;
-    return way->spec->route == ROUTE_LOCAL ? f->effects & EFFECT(SELECT) : f->slot < 0;
+    if (way->spec->route == ROUTE_LOCAL) return f->effects & EFFECT(SELECT);
+    return f->slot < 0 || f->overlaps & way->client->order.flight.effects & EFFECT(PROGRAM);
 }
 
 /* A request shows only one slot. A command that is split notes its own. */

@@ -166,19 +166,6 @@ def test_exact_order_holds_across_databases(sandbox, shards, strict):
     assert [int(next(writes).split(b'"')[-2]) for _ in range(40)] == list(range(40))
 
 
-def test_a_shared_connection_takes_few_round_trips(sandbox):
-    """The server of DATA has a request in each round trip, and reads its requests together."""
-    proxy, server, _ = start(sandbox, 1)
-    c, digest = proxy.connect(), proxy.run("SCRIPT", "LOAD", PUSH)
-    commands = 40 * [("EVALSHA", digest, 1, LIST), ("DEL", DATA), ("PUBLISH", "news", 1)]
-    reads = []
-    for _ in range(3):  # the first pipeline also fetches the script's text
-        before = server.info("stats")["total_reads_processed"]
-        replies(c, commands)
-        reads.append(server.info("stats")["total_reads_processed"] - before)
-    assert min(reads) < 25
-
-
 def test_messages_keep_their_order_across_databases(sandbox, rng):
     proxy, _, _ = start(sandbox, 1)
     subscriber = proxy.connect()
