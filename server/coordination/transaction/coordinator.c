@@ -366,7 +366,7 @@ static bool needs_reserved_key(const struct batch *b) {
             discovery_reserves(&b->coordinator->line, b->own_keys.keys, b->own_keys.count));
 }
 
-/* They must be served between two scripts, because the second may trim or count what the first has pushed. */
+/* Blocked clients must be served between two scripts, because the second may trim what the first pushed. */
 static bool would_delay_blocked_clients(const struct batch *b) {
     return first_request(b)->joined_scripts && !b->read_only &&
            (b->may_wake_clients || key_list_has_blocked_client(&b->own_keys, b->parts->keyspace));
