@@ -16,7 +16,7 @@
 #include "proxy/clients/pubsub/subscriptions.h"
 #include "proxy/clients/routing/use_reports.h"
 #include "proxy/clients/tracking/tracking.h"
-#include "proxy/clients/transactions/batch.h"
+#include "proxy/clients/transactions/across.h"
 #include "proxy/clients/transactions/transaction.h"
 #include "proxy/commands/dispatch.h"
 #include "proxy/commands/fanout/copies.h"
@@ -164,7 +164,7 @@ static const struct client_hooks hooks = {.comes = comes,
                                           .releases = held_release,
                                           .rests = transaction_tend,
                                           .abandons = abandoned_reserve,
-                                          .run_across = batch_take_over,
+                                          .run_across = across_run,
                                           .block_across = waiters_block,
                                           .requeue = requeue_reply};
 

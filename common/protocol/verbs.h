@@ -23,10 +23,6 @@
  * memory. */
 #define VERB_SHARES_MEMORY VERB_UNDERSTOOD " shared-memory"
 
-/* The argument of an EXEC whose commands are a client's pipelined scripts. Older servers refuse it, and run
- * nothing. */
-#define EXEC_JOINED "torc-joined"
-
 /* What a server pushes on a connection that has sent VERB_HALT, in RESP2 too. */
 #define PUSH_HALT      ">1\r\n+halt\r\n"
 #define PUSH_POSTPONED ">1\r\n+postponed\r\n" /* in place of a reply; these are numbered from 0 */

@@ -117,7 +117,7 @@ struct client_hooks {
     void (*releases)(struct client *c);   /* held_release */
     void (*rests)(struct client *c);      /* transaction_tend */
     void (*abandons)(struct client *c);   /* abandoned_reserve */
-    /* Take over a command whose slots have parted in a move: batch_take_over and waiters_block. */
+    /* Take over a command whose slots have parted in a move: across_run and waiters_block. */
     void (*run_across)(struct request *whole, struct slice text);
     void (*block_across)(struct request *whole, struct slice text);
     /* requeue_reply, for a recovered reply whose client has left. */

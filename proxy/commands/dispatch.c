@@ -230,7 +230,7 @@ static void route_across(const struct way *way, void (*run)(struct request *whol
 /* A command that is split is not atomic, and should not fail as a whole. So it must have a single key. */
 static bool fits_batch(const struct way *way) {
     int64_t place = way->places.first;
-    if (!batch_suits(way->spec)) return batch_takes_script(way->client, way->spec, place, way->text.len);
+    if (!batch_suits(way->spec)) return false;
     size_t added = way->spec->id == CMD_HIMPORT_SET
                        ? fieldsets_resolve(way->client->fieldsets, way->argv[FIELDSET_ARG]).len
                        : 0;

@@ -527,20 +527,6 @@ void redirect_detour(struct backend *b, struct request *r) {
     detour_wait(request_whole(r), parked, resend_aside);
 }
 
-bool redirect_withdraw(struct request *r, struct buf *text) {
-    struct client *c = r->client;
-    if (!(c->flags & CLIENT_DETOURS) || list_empty(&c->detoured)) return false;
-    struct retry *next = LIST_OWNER(c->detoured.next, struct retry, link);
-    if (next->run != resend_aside || r->name || r->flags & (REQUEST_PROBES | REQUEST_ANSWERED)) return false;
-    struct parked *p = LIST_OWNER(next, struct parked, retry);
-    if (p->request != r || p->db != c->db || p->as != client_credentials(c)) return false;
-    list_remove(&next->link);
-    buf_append_slice(text, buf_slice(&p->text));
-    r->flags = (r->flags & (uint16_t)~REQUEST_SENT) | REQUEST_PARTS;
-    parked_free(p);
-    return true;
-}
-
 struct retry *redirect_detain(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     struct clients *c = clients_of(t);

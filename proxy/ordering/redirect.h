@@ -27,9 +27,6 @@ void redirect_park_blocking(const struct client *c, struct request *r, struct sl
 
 /* Parks `r`, which `b` has not run, until its turn in its client's detour (detour.h). */
 void redirect_detour(struct backend *b, struct request *r);
-/* Takes `r` out of its client's detour if it is the next there, and no attempt can have run. It is then a
- * deferred request (deferred.h), and its bytes are appended to `text`. */
-bool redirect_withdraw(struct request *r, struct buf *text);
 
 /* Parks `r`, which `b` has rejected, until redirect_resume. Its client's later commands for the same place
  * wait behind it. Returns NULL if the connection is private or the place has a probe already. */

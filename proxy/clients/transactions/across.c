@@ -9,7 +9,6 @@
 #include "common/commands/across.h"
 #include "common/commands/feature_level.h"
 #include "common/commands/key_search.h"
-#include "common/protocol/verbs.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/transactions/exec_errors.h"
@@ -31,7 +30,6 @@
 #define OWNER_CHECKS_MAX 64 /* keys whose owner is looked for after a server has disagreed with the map */
 
 #define SHARD_DOWN_REPLY "-CLUSTERDOWN a shard of these keys is down. Nothing was executed\r\n"
-#define JOINED_EXEC      SLICE("*2\r\n$4\r\nEXEC\r\n$11\r\n" EXEC_JOINED "\r\n")
 
 struct across {
     struct across_request request; /* without its text */
@@ -140,16 +138,15 @@ static void take_vote(void *across, const struct command_spec *spec, struct slic
 static void prefer_majority(struct across *a) {
     a->majority.is_chosen = false;
     a->majority.lead = 0;
-    int least_lead = MAJORITY_LEAD * (a->is_script ? 1 : (int)a->request.joined_scripts);
-    if (least_lead == 0 || a->tries || confinement_is_used(&a->clients->servers->map->confinement)) return;
+    if (!a->is_script || a->tries || confinement_is_used(&a->clients->servers->map->confinement)) return;
     each_key(a, take_vote);
-    uint16_t shard = a->majority.lead < least_lead
+    uint16_t shard = a->majority.lead < MAJORITY_LEAD
                          ? TOPOLOGY_NONE
                          : router_owner(&a->clients->servers->router, a->majority.place);
     if (shard == TOPOLOGY_NONE || shard == a->coordinator) return;
     a->majority.lead = 0;
     each_key(a, count_vote);
-    if (a->majority.lead < least_lead) return;
+    if (a->majority.lead < MAJORITY_LEAD) return;
     a->majority.is_chosen = true;
     a->coordinator = shard;
     a->place = a->majority.place;
@@ -460,8 +457,7 @@ static struct request *send_commands_and_exec(struct across *a) {
     for (size_t i = 0; i < a->lengths.len / sizeof(*lengths); text += lengths[i++])
         send_part(a, part_new(a, on_queued), (struct slice){text, lengths[i]});
     struct request *last = part_new(a, on_reply);
-    struct slice exec = a->request.joined_scripts && may_be_separated(a) ? JOINED_EXEC : PLAIN_EXEC;
-    send_part(a, last, a->request.exec.len ? a->request.exec : exec);
+    send_part(a, last, a->request.exec.len ? a->request.exec : PLAIN_EXEC);
     return last;
 }
 

@@ -30,7 +30,6 @@ struct across_request {
     /* Not NULL: `text` is several requests (batch.h), and gets one attempt unless a reply was lost. This is
      * set if an error leaves open whether they have run. */
     bool *may_have_run;
-    unsigned joined_scripts; /* those requests are so many scripts, and the reply may be for the first few */
     /* Called once, never from within across_start. It may take the contents of `reply`. */
     void (*done)(void *owner, struct buf *reply);
     void *owner;

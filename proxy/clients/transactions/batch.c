@@ -9,13 +9,10 @@
 #include "proxy/clients/transactions/tally.h"
 #include "proxy/clients/walk.h"
 #include "proxy/core/credentials.h"
-#include "proxy/ordering/redirect.h"
-#include "proxy/ordering/scripts.h"
 #include "proxy/servers/cursors.h"
 
 /* A server executes a transaction in one turn, and its keys are locked meanwhile. */
 #define JOINED_COMMANDS_MAX 1024
-#define JOINED_SCRIPTS_MAX  128
 #define JOINED_BYTES_MAX    (256 * 1024)
 #define MEMBER_BYTES_MAX    (64 * 1024)
 #define BATCH_BYTES_MAX     (1024 * 1024)
@@ -45,10 +42,6 @@ struct batch {
 
 static struct slice text_of(const struct member *m) {
     return (struct slice){m->text, m->len};
-}
-
-static bool has_scripts(const struct batch *b) {
-    return scripts_runs(b->first->whole->spec);
 }
 
 /* --- which members can be joined --- */
@@ -114,21 +107,9 @@ static void survey_command(void *survey, const struct command_words *command, si
         command_each_key(command, databases, add_written, s);
 }
 
-static unsigned count_joinable_scripts(const struct batch *b) {
-    unsigned count = 0;
-    size_t bytes = 0;
-    for (struct member *m = b->first; m && count < JOINED_SCRIPTS_MAX; m = m->next, count++) {
-        m->commands = 1;
-        bytes += m->len;
-        if (bytes > JOINED_BYTES_MAX) break;
-    }
-    return count;
-}
-
 /* How many of the first members go together; at least one. */
 static unsigned count_joinable(const struct batch *b, const struct client *c) {
     if (b->singles || b->first->next == NULL || !across_is_possible(c)) return 1;
-    if (has_scripts(b)) return count_joinable_scripts(b);
     struct survey s = {.client = c};
     unsigned count = 0;
     size_t bytes = 0;
@@ -176,8 +157,6 @@ static void share_out(struct batch *b, struct slice elements) {
     const char *at = elements.ptr, *end = at + elements.len;
     struct buf reply = {0};
     for (; b->sent; b->sent--) {
-        if (has_scripts(b) && at == end) break; /* the coordinator has left the others out */
-        b->first->whole->may_have_run |= has_scripts(b);
         const char *from = at;
         unsigned left = b->first->commands;
         while (left && resp_value_skip(&at, end))
@@ -191,7 +170,6 @@ static void share_out(struct batch *b, struct slice elements) {
         }
         answer_first(b, &reply);
     }
-    b->singles = b->sent;
     buf_deinit(&reply);
 }
 
@@ -233,7 +211,6 @@ static void send_joined(struct batch *b, struct across_request *request) {
     request->text = buf_slice(&text);
     request->is_multi = true;
     request->may_have_run = &b->may_have_run;
-    request->joined_scripts = has_scripts(b) ? b->sent : 0;
     request->done = on_joined_done;
     across_start(request);
     buf_deinit(&text);
@@ -272,23 +249,11 @@ static bool can_coordinate(const struct client *c, int64_t place) {
     return u && u->identity.in_cluster && !upstream_cannot_coordinate(u);
 }
 
-static bool has_room(const struct client *c, int64_t place, size_t len) {
+bool batch_has_room(const struct client *c, int64_t place, size_t len) {
     const struct batch *b = c->batch;
     if (len > MEMBER_BYTES_MAX || c->tracker || c->conns_id || c->own || !across_is_possible(c)) return false;
     if (b && b->bytes + len > BATCH_BYTES_MAX) return false;
     return place == PLACE_CROSS || (b && b->followers < FOLLOWERS_MAX && can_coordinate(c, place));
-}
-
-bool batch_has_room(const struct client *c, int64_t place, size_t len) {
-    return has_room(c, place, len) && !(c->batch && has_scripts(c->batch));
-}
-
-/* A function would run again for the keys of others, and its library's variables cannot be undone. Any script
- * may need confined keys, which decide where it runs. */
-bool batch_takes_script(const struct client *c, const struct command_spec *spec, int64_t place, size_t len) {
-    if (!scripts_runs(spec) || spec->id == CMD_FCALL || spec->id == CMD_FCALL_RO) return false;
-    if (place == PLACE_NONE || !has_room(c, place, len) || (c->batch && !has_scripts(c->batch))) return false;
-    return !confinement_is_used(&c->servers->map->confinement);
 }
 
 bool batch_suits(const struct command_spec *spec) {
@@ -300,16 +265,11 @@ bool batch_suits(const struct command_spec *spec) {
     return !across->refused && !across->has_patterns && across->database_at == 0;
 }
 
-static struct batch *batch_create(struct thread *t) {
-    struct batch *b = mem_alloc(sizeof(*b));
-    *b = (struct batch){.thread = t};
-    return b;
-}
-
-static void add_member(struct batch *b, const struct across_request *request, bool crosses) {
+void batch_start(const struct across_request *request, bool crosses) {
     struct client *c = request->whole->client;
     struct member *m = mem_alloc(sizeof(*m) + request->text.len);
-    *m = (struct member){.whole = request->whole,
+    must(c->last == request->whole && request->watches == NULL && (crosses || c->batch));
+    *m = (struct member){.whole = c->last,
                          .done = request->done,
                          .owner = request->owner,
                          .as = credentials_hold(client_credentials(c)),
@@ -318,42 +278,16 @@ static void add_member(struct batch *b, const struct across_request *request, bo
     memcpy(m->text, request->text.ptr, m->len);
     m->whole->flags |= REQUEST_RUNS_ALONE;
     if (crosses) tally_request(c, request->text);
-    *(b->first ? &b->last->next : &b->first) = m;
-    b->last = m;
-    b->bytes += m->len;
-    b->followers = crosses ? 0 : b->followers + 1;
-}
-
-void batch_start(const struct across_request *request, bool crosses) {
-    struct client *c = request->whole->client;
-    bool begins = c->batch == NULL;
-    must(c->last == request->whole && request->watches == NULL && (crosses || !begins));
-    if (begins) c->batch = batch_create(c->thread);
-    add_member(c->batch, request, crosses);
-    if (begins) send_next(c->batch);
-}
-
-static bool may_take_over(const struct request *r) {
-    return r && r->client && r->spec && r->cost &&
-           batch_takes_script(r->client, r->spec, PLACE_CROSS, r->cost);
-}
-
-/* The first goes alone, because it may have a name, and so that colocation learns its slots. */
-void batch_take_over(struct request *whole, struct slice text) {
-    if (!may_take_over(whole) || !may_take_over(whole->next) || whole->client->thread->closing) {
-        across_run(whole, text);
+    struct batch *b = c->batch;
+    if (b) {
+        b->last->next = m;
+        b->last = m;
+        b->bytes += m->len;
+        b->followers = crosses ? 0 : b->followers + 1;
         return;
     }
-    struct batch *b = batch_create(whole->client->thread);
-    struct buf next = {0};
-    must(whole->client->batch == NULL);
-    add_member(b, &(struct across_request){.whole = whole, .text = text}, true);
-    for (struct request *r = whole->next; may_take_over(r) && redirect_withdraw(r, &next); r = r->next) {
-        add_member(b, &(struct across_request){.whole = r, .text = buf_slice(&next)}, true);
-        buf_clear(&next);
-    }
-    buf_deinit(&next);
-    b->singles = 1;
+    c->batch = b = mem_alloc(sizeof(*b));
+    *b = (struct batch){.thread = c->thread, .first = m, .last = m, .bytes = m->len};
     send_next(b);
 }
 

@@ -10,9 +10,6 @@
  * If the joined transaction is refused, nothing of it has run. Its requests then go one by one, and each gets
  * its own outcome. If its reply is lost, it is recovered or repeated as one request, or all get the error.
  *
- * Scripts have batches of their own. The proxy cannot tell what they cost, so the coordinator may run only
- * the first few. The others then go one by one too.
- *
  * While a client has a batch, all its unanswered requests are in it. Any other command waits for its end, so
  * the client's database, protocol and user stay the same. */
 #ifndef TORC_PROXY_BATCH_H
@@ -26,15 +23,8 @@ bool batch_has_room(const struct client *c, int64_t place, size_t len);
 /* Whether the command does the same inside MULTI as outside, so that batch_run can take it. */
 bool batch_suits(const struct command_spec *spec);
 
-/* Both of these for a script, which batch_run can then take. */
-bool batch_takes_script(const struct client *c, const struct command_spec *spec, int64_t place, size_t len);
-
 /* Like across_start and across_run, but the request may be behind others of the batch. */
 void batch_start(const struct across_request *request, bool crosses);
 void batch_run(struct request *whole, struct slice text, bool crosses);
-/* Like across_run, for a request that has turned out to need other shards. If it is a script, those that wait
- * behind it in a detour form a batch with it. Other requests may wait behind those, so it is not
- * client.batch. */
-void batch_take_over(struct request *whole, struct slice text);
 
 #endif

@@ -65,12 +65,6 @@ enum link_span key_list_link_span(const struct key_list *list, struct keyspace *
     return widest;
 }
 
-bool key_list_has_blocked_client(const struct key_list *list, struct keyspace *ks) {
-    for (size_t i = 0; ks->waiting.key_count && i < list->count; i++)
-        if (map_get(&keyspace_database(ks, list->keys[i].db)->waited, list->keys[i].name)) return true;
-    return false;
-}
-
 bool admission_owns_keys(struct keyspace *ks, const struct key_list *list) {
     for (size_t i = 0; i < list->count; i++) {
         const struct txn_key *key = &list->keys[i];

@@ -24,7 +24,6 @@ bool key_list_index(struct key_list *list, const struct keyspace *ks);
 size_t key_list_memory(const struct key_list *list);
 void key_list_deinit(struct key_list *list);
 enum link_span key_list_link_span(const struct key_list *list, struct keyspace *ks);
-bool key_list_has_blocked_client(const struct key_list *list, struct keyspace *ks);
 /* Whether any of the keys is locked. */
 bool key_list_has_lock(const struct key_list *list, const struct keyspace *ks);
 

@@ -240,7 +240,6 @@ void batch_take_conditions(struct batch *b, size_t shard, struct slice body) {
     enum link_span span = (enum link_span)fields_number(&in, LINKS_ANYWHERE);
     if (span > b->link_span) b->link_span = span;
     b->shards[shard].link->is_uncontended = fields_number(&in, 1);
-    b->may_wake_clients |= !fields_number(&in, 1);
 }
 
 /* `shard` is shard_count for the coordinator. */
@@ -265,10 +264,6 @@ bool batch_fits_levels(struct batch *b, struct buf *error) {
                        "UPGRADE A search in a script or MULTI needs all shards, but '%s' runs an older "
                        "release. Upgrade its servers. Nothing was executed",
                        shard->link->group);
-            return false;
-        }
-        if (batch_request_after(b, NULL)->joined_scripts && feature_level_is_lower(shard->level)) {
-            buf_append_str(error, NOT_JOINED_ERROR); /* the limit would also bind those without a key there */
             return false;
         }
         work_limit_scripts(batch_request_after(b, NULL)->work, shard->level, shard->link->group);

@@ -52,7 +52,6 @@ struct batch {
     bool is_repeated;         /* at once after its abort, with more keys */
     bool pops;                /* its requests are equal pops, and the work of the first one stands for all */
     bool slicing, loaded;     /* work_step is under way, or done, for its only work */
-    bool may_wake_clients;    /* a vote does not rule out a blocked client on its keys */
     enum link_span link_span; /* the widest in the votes */
     unsigned supplied_level;  /* the highest feature level among the borrowed values */
     /* The time as of which all shards execute: the latest of their clocks. It is final once the coordinator

@@ -24,7 +24,6 @@
 #include "server/keyspace/request/unit.h"
 
 #define BATCH_REQUESTS_MAX 128
-#define JOINED_REPEATS_MAX 8
 #define SEARCHED_MAX       256     /* of the latest batches, for one with the same participants */
 #define FORMING_US         10000   /* a batch does not wait for one that has been running for longer */
 #define SPLIT_US           250000  /* then one key may be holding up many requests, so each goes alone */
@@ -299,11 +298,6 @@ static void commit_when_safe(struct batch *b) {
 
 /* --- execution --- */
 
-/* Each repeat runs all the scripts, so one for each of them would take quadratic time. */
-static void limit_repeats(struct txn_request *r) {
-    if (r->joined_scripts && ++r->repeats > JOINED_REPEATS_MAX) request_fail(r, SLICE(NOT_JOINED_ERROR));
-}
-
 static void retry_undone(struct batch *b, int64_t run_us) {
     struct coordinator *c = b->coordinator;
     struct txn_request *r = first_request(b);
@@ -344,9 +338,7 @@ static void execute(void *batch) {
     int64_t began_us = elapsed_us(c);
     batch_receipts_refuse_fenced(batch);
     if (!batch_execute(batch)) {
-        limit_repeats(first_request(batch));
-        if (first_request(batch)->session == NULL || !ask(batch))
-            retry_undone(batch, elapsed_us(c) - began_us);
+        if (!ask(batch)) retry_undone(batch, elapsed_us(c) - began_us);
         return;
     }
     discovery_note_executed(first_request(batch));
@@ -357,19 +349,13 @@ static void execute(void *batch) {
 static enum memory_use own_memory_use(const struct batch *b) {
     enum memory_use use = MEMORY_UNUSED;
     BATCH_FOR_REQUESTS(r, b) use = work_memory_use(r->work, work_part(r->work, 0), use);
-    return first_request(b)->joined_scripts ? MEMORY_GROWS : use; /* as in take_refusal */
+    return use;
 }
 
 static bool needs_reserved_key(const struct batch *b) {
     return reservation_covers(b->parts->reservation, &b->own_keys, now_us(b->coordinator)) ||
            (!list_linked(&first_request(b)->in_line) &&
             discovery_reserves(&b->coordinator->line, b->own_keys.keys, b->own_keys.count));
-}
-
-/* Blocked clients must be served between two scripts, because the second may trim what the first pushed. */
-static bool would_delay_blocked_clients(const struct batch *b) {
-    return first_request(b)->joined_scripts && !b->read_only &&
-           (b->may_wake_clients || key_list_has_blocked_client(&b->own_keys, b->parts->keyspace));
 }
 
 /* Returns false if the batch has ended. A group without slots is missing from the records of the others, so
@@ -382,8 +368,6 @@ static bool admit(struct batch *b) {
             : admission_refuses_writes(parts, memory_use_is_gated(parts->keyspace, own_memory_use(b)));
     if (error)
         abort_and_fail(b, slice_of(error));
-    else if (would_delay_blocked_clients(b))
-        abort_and_fail(b, SLICE(NOT_JOINED_ERROR));
     else if (parts->service != SERVICE_NORMAL)
         abort_and_retry(b, SLICE(HANDOVER_ERROR));
     else if (watchers_saw_change(parts, buf_slice(&first_request(b)->watchers)))
@@ -553,10 +537,8 @@ static void take_retry(struct batch *b, const struct message *m) {
         abort_and_retry(b, m->body);
 }
 
-/* Of joined scripts, only some may have a key at a shard that is full. */
 static void take_refusal(struct batch *b, struct slice error) {
-    if (error_is(error, ERROR_OOM) && !first_request(b)->joined_scripts &&
-        work_note_full_participant(first_request(b)->work))
+    if (error_is(error, ERROR_OOM) && work_note_full_participant(first_request(b)->work))
         abort_and_retry(b, error);
     else
         abort_and_fail(b, error);
@@ -667,8 +649,7 @@ static struct batch *find_forming(const struct coordinator *c, const struct txn_
 
 void coordinator_add(struct coordinator *c, struct txn_request *r) {
     struct pin pin = work_suggest_pin(r->work);
-    queue_crossings_add(&c->queue_crossings, &pin, r->joined_scripts ? r->joined_scripts : 1,
-                        io_now_us(c->parts->io));
+    queue_crossings_add(&c->queue_crossings, &pin, io_now_us(c->parts->io));
     struct batch *b = r->alone ? NULL : find_forming(c, r);
     if (b == NULL) {
         b = batch_create(r);
@@ -780,7 +761,6 @@ void coordinator_lost_link(struct coordinator *c, const struct shard_link *link)
 
 static void retry(struct coordinator *c, struct txn_request *r) {
     list_remove(&r->link);
-    limit_repeats(r);
     if (!request_plan_holds(r)) request_fail(r, SLICE(CLUSTER_PARTED_ERROR));
     if (now_us(c) >= r->deadline_us) request_fail(r, buf_slice(&r->error));
     if (r->session == NULL) {
@@ -816,7 +796,7 @@ static void check_time(struct coordinator *c, struct batch *b) {
     } else if (b->stage == BATCH_PREPARING || b->stage == BATCH_QUEUED) {
         const char *error = b->stage == BATCH_PREPARING ? b->shards[voter].link->error : "";
         bool is_over = first->session == NULL || now_us(c) >= first->deadline_us;
-        if (b->request_count == 1 && !first->joined_scripts ? is_over : age_us >= SPLIT_US)
+        if (b->request_count == 1 ? is_over : age_us >= SPLIT_US)
             abort_and_fail(b, slice_of(*error ? error : TIMEOUT_ERROR));
     } else if (b->stage == BATCH_ASKING) {
         if (b->asked_us == 0) b->asked_us = now_us(c);

@@ -292,7 +292,6 @@ static void put_conditions(struct job *job) {
     fields_put_number(body, 1); /* it answers questions */
     fields_put_number(body, key_list_link_span(&job->keys, job->participant->parts->keyspace));
     fields_put_number(body, !job->turn.has_waited);
-    fields_put_number(body, !key_list_has_blocked_client(&job->keys, job->participant->parts->keyspace));
 }
 
 /* Appends a piece of the values, for the request that borrows them. */

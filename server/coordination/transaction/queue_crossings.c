@@ -11,11 +11,11 @@ static void advance(struct queue_crossings *q, int64_t now_us) {
     *q = next;
 }
 
-void queue_crossings_add(struct queue_crossings *q, const struct pin *pin, size_t count, int64_t now_us) {
+void queue_crossings_add(struct queue_crossings *q, const struct pin *pin, int64_t now_us) {
     unsigned queue = queue_pin_find(pin);
     if (queue == QUEUE_PINS) return;
     advance(q, now_us);
-    q->current[queue] += count;
+    q->current[queue]++;
 }
 
 void queue_crossings_write_info(struct queue_crossings q, struct buf *out, int64_t now_us) {

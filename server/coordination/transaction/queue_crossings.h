@@ -12,7 +12,7 @@ struct queue_crossings {
 };
 
 /* Counts an attempt that this pin would have saved. */
-void queue_crossings_add(struct queue_crossings *q, const struct pin *pin, size_t count, int64_t now_us);
+void queue_crossings_add(struct queue_crossings *q, const struct pin *pin, int64_t now_us);
 void queue_crossings_write_info(struct queue_crossings q, struct buf *out, int64_t now_us);
 
 #endif

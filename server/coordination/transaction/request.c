@@ -6,7 +6,6 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/protocol/verbs.h"
 #include "server/cluster/homes.h"
 #include "server/coordination/transaction/admission.h"
 #include "server/exec/inner.h"
@@ -216,10 +215,6 @@ const char *request_add_missed_keys(struct txn_request *r, struct links *links) 
 
 /* --- life --- */
 
-bool request_joins_scripts(const struct call *call) {
-    return call->spec->id == CMD_EXEC && call->argc == 2 && slice_is(call->argv[1], EXEC_JOINED);
-}
-
 static const char watch_failed[] = "the reply is nil";
 
 /* Returns NULL, an error, or `watch_failed`. */
@@ -233,10 +228,6 @@ static const char *plan(struct txn_request *r, struct links *links, const struct
     r->work =
         work_plan(r->parts->work, call, &(struct work_map){map, shard_of_slot, own_shard}, bytes_max, &error);
     if (r->work == NULL) return error;
-    if (request_joins_scripts(call)) {
-        if (!work_allow_early_end(r->work, r->parts->measured)) return NOT_JOINED_ERROR;
-        r->joined_scripts = session_multi_count(call->session);
-    }
     add_parts(r, links, map);
     if (r->is_exec && !list_empty(&call->session->watches)) {
         buf_append_char(&r->watchers, ' ');
@@ -250,7 +241,7 @@ static const char *plan(struct txn_request *r, struct links *links, const struct
     r->alone |= session_multi_count(call->session) > SHARING_COMMANDS_MAX;
     r->is_out_of_order = !comes_last(r, g->group->name);
     if (r->is_out_of_order && cluster_homes(r->parts->cluster)->site[0] == '\0') {
-        if ((r->is_exec && !r->joined_scripts) || !work_runs_scripts(r->work)) return CLUSTER_PARTED_ERROR;
+        if (r->is_exec || !work_runs_scripts(r->work)) return CLUSTER_PARTED_ERROR;
         r->conflicts_left = CONFLICTS_MAX;
     }
     return check_homes(r);

@@ -20,8 +20,6 @@ struct txn_request {
     const struct acl_user *user; /* only compared */
     struct request_name name;
     bool is_exec, is_pop;
-    size_t joined_scripts; /* see request_joins_scripts; 0: it is one request */
-    unsigned repeats;      /* of those: attempts and rounds, after the first */
     bool alone;            /* it may not share a batch */
     bool keeps_locks;      /* it only reads, and an attempt has outlasted its locks */
     bool has_met_conflict; /* so its participants are prepared one after another */
@@ -40,12 +38,6 @@ struct txn_request {
     unsigned conflicts_left; /* until the proxy is sent to the last shard; 0: it stays here */
     size_t planned_bytes;    /* the work's copy of its commands and keys */
 };
-
-/* Whether the call is EXEC TORC-JOINED, with which a proxy sends a client's pipelined scripts
- * (proxy/clients/transactions/batch.h). None may fare worse than by itself. So the coordinator may run only
- * the first few, or refuse all with this error. The proxy then sends the others one by one. */
-bool request_joins_scripts(const struct call *call);
-#define NOT_JOINED_ERROR "TRYAGAIN These scripts must be sent one by one. Nothing was executed"
 
 /* Plans the call, and blocks its session. Returns NULL after replying if this server cannot coordinate it.
  * `watchers` is copied. */

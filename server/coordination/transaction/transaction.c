@@ -81,7 +81,6 @@ static bool may_miss_keys(const struct exec *x, const struct call *call) {
 static bool needs_coordinator(const struct transactions *t, const struct connection *c,
                               const struct call *call) {
     uint64_t state = call->session->flags & (SESSION_MULTI | SESSION_DIRTY_EXEC | SESSION_DIRTY_CAS);
-    if (request_joins_scripts(call)) return state == SESSION_MULTI;
     bool crosses = cluster_passed_crossing(t->parts.cluster) || may_miss_keys(t->parts.exec, call);
     if (call->spec->id == CMD_EXEC)
         return state == SESSION_MULTI && (crosses || c->watchers.len) &&

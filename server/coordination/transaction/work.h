@@ -128,10 +128,6 @@ void work_limit_scripts(struct work *w, unsigned level, const char *shard);
  * more. Otherwise it subtracts them, and the scripts of this attempt may write only the rest. */
 bool work_limit_writes(struct work *w, size_t part, size_t *room);
 
-/* For an EXEC of scripts that are requests of their own (request.h). It may end after any of them, and its
- * reply then has fewer elements. Returns false if it has another command. */
-bool work_allow_early_end(struct work *w, bool measured);
-
 /* Equal pops or moves of several clients run as one work that repeats its command, so that each borrows an
  * element of its own. Call work_repeat before anything is borrowed; `times` may be 1 again for a retry. */
 bool work_is_pop(const struct work *w);

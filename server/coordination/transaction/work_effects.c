@@ -334,17 +334,11 @@ static const char *stop_trial(const struct work *w, const char *error) {
     return error;
 }
 
-/* A script of a proxy's batch can come here without needing another shard. It may then ask this server about
- * itself, as it could outside the batch. */
-static bool concerns_only_this_server(const struct work *w, const struct command_spec *spec) {
-    return w->shard_count == 1 && !w->is_exec && !(spec->flags & COMMAND_WRITE) && !spec->across->refused;
-}
-
 static const char *refusal(void *owner, const struct call *call) {
     struct work_effects *fx = owner;
     const struct keyspace *ks = call->keyspace;
     struct command_words words = {call->spec, call->argv, call->argc, call->db->number};
-    const char *error = concerns_only_this_server(fx->work, call->spec) ? NULL : needs_refusal(&words);
+    const char *error = needs_refusal(&words);
     if (error) return stop_trial(fx->work, error);
     if (!work_has_room_for(fx->work, &words))
         return stop_trial(fx->work, "UPGRADE The writes of this script may be too large for a shard that "

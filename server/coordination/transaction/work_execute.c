@@ -1,6 +1,5 @@
 /* The coordinator goes through the commands in their order. It checks the user's rights for each, runs the
  * steps whose place is here, and appends the others to the writes of their participants. */
-#include "common/base/budget.h"
 #include "common/base/panic.h"
 #include "common/commands/exec_conditions.h"
 #include "common/resp/resp_reply.h"
@@ -8,11 +7,6 @@
 #include "server/coordination/transaction/work_int.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/working.h"
-#include "server/memory/budget/budget.h"
-
-#define JOINED_RUN_US       50000
-#define JOINED_REPLY_BYTES  65536     /* far below what a receipt can hold */
-#define JOINED_GROWTH_BYTES (1 << 20) /* participants check their memory only before the first script */
 
 /* A borrowed key that is due must expire once: here, before a command at its participant meets it. */
 static void expire_borrowed_keys(struct work *w, const struct work_step *step) {
@@ -160,39 +154,6 @@ static void execute_command(struct work_effects *fx, struct work_command *c) {
     }
 }
 
-bool work_allow_early_end(struct work *w, bool measured) {
-    for (size_t i = 0; i < w->command_count; i++)
-        if (!work_is_script(w->commands[i].words.spec)) return false;
-    w->may_end_early = true;
-    w->needs_trial = true; /* a script that works only on one shard must be undone, and sent by itself */
-    w->measured = measured;
-    return true;
-}
-
-/* Between two requests, a server can serve other clients, send replies and make room. */
-static bool needs_pause(const struct work *w, struct budget *time, int64_t used_before) {
-    const struct keyspace *ks = w->context->keyspace;
-    return !budget_allows(time) || w->shards[OWN_PART].replies.len > JOINED_REPLY_BYTES ||
-           ks->account->used - used_before > JOINED_GROWTH_BYTES ||
-           (ks->conf.maxmemory && budget_excess(ks->budget));
-}
-
-static void execute_commands(struct work_effects *fx) {
-    struct work *w = fx->work;
-    const struct keyspace *ks = w->context->keyspace;
-    struct budget time = budget_for(w->measured, JOINED_RUN_US);
-    int64_t used_before = ks->account->used;
-    for (size_t i = 0; i < w->command_count - w->omitted_count && !(ks->trial && ks->trial->stopped); i++) {
-        execute_command(fx, &w->commands[i]);
-        if (w->may_end_early && needs_pause(w, &time, used_before))
-            w->omitted_count = w->command_count - i - 1;
-    }
-    /* Discovered keys belong to the last script, so run_step has not noted them. */
-    for (size_t i = 0; w->omitted_count && !w->read_only && i < w->key_count; i++)
-        if (w->keys[i].discovered && w->keys[i].part == OWN_PART)
-            exec_inner_wrote(&w->context->inner, w->keys[i].id.name);
-}
-
 /* All shards must see the same keys expire, and give relative TTLs the same deadline. */
 static void send_time(struct work *w, int64_t now_ms) {
     for (size_t i = OWN_PART + 1; i < w->shard_count; i++) {
@@ -225,7 +186,8 @@ void work_execute(struct work *w, const struct session *client) {
         ks->rng = w->draws;
     }
     bool widened = keyspace_widen_room(ks, !w->read_only);
-    execute_commands(&effects);
+    for (size_t i = 0; i < w->command_count && !(ks->trial && ks->trial->stopped); i++)
+        execute_command(&effects, &w->commands[i]);
     keyspace_restore_room(ks, widened);
     work_effects_end(&effects);
     if (is_on_trial) ks->rng = rng;

@@ -147,16 +147,14 @@ struct work {
     struct work_key *keys;
     struct work_shard *shards;
     size_t command_count, step_count, use_count, key_count, shard_count;
-    size_t condition_count;       /* the first commands stand for the conditions of EXEC */
-    size_t omitted_count;         /* the last commands do not run, and have no reply */
-    bool may_end_early, measured; /* see work_allow_early_end */
-    struct map by_name;           /* to the index of a key, plus 1; filled only if there are many */
-    struct txn_key *lock_ids;     /* the keys of all parts */
-    struct rng draws;             /* the same for each attempt, so that SPOP leads to the same keys */
-    bool needs_trial;             /* a command may use keys that it does not name */
-    bool has_unknown_script;      /* a script has not declared whether it needs memory */
-    uint64_t script_flags;        /* the command flags of all scripts */
-    struct map missed; /* the keys that the last execution lacked, as fields, to their order from 1 */
+    size_t condition_count;   /* the first commands stand for the conditions of EXEC */
+    struct map by_name;       /* to the index of a key, plus 1; filled only if there are many */
+    struct txn_key *lock_ids; /* the keys of all parts */
+    struct rng draws;         /* the same for each attempt, so that SPOP leads to the same keys */
+    bool needs_trial;         /* a command may use keys that it does not name */
+    bool has_unknown_script;  /* a script has not declared whether it needs memory */
+    uint64_t script_flags;    /* the command flags of all scripts */
+    struct map missed;        /* the keys that the last execution lacked, as fields, to their order from 1 */
     struct buf discovered_names; /* pointers, owned */
     size_t discovered_count;
     uint64_t missed_bytes, discovered_bytes; /* as they count towards the limit */

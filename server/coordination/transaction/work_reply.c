@@ -120,10 +120,6 @@ static void list_command(const struct work *w, const struct work_command *c, siz
     }
 }
 
-static size_t end_of_reply(const struct work *w, size_t repetition) {
-    return w->is_exec ? w->command_count - w->omitted_count : repetition + 1;
-}
-
 void work_list_reply(const struct work *w, size_t repetition, work_piece_visitor *visit, void *arg) {
     char header[32];
     if (w->unmet.len) {
@@ -132,7 +128,7 @@ void work_list_reply(const struct work *w, size_t repetition, work_piece_visitor
     }
     size_t *positions = mem_zalloc(w->shard_count * sizeof(*positions));
     size_t first = w->is_exec ? w->condition_count : repetition;
-    size_t end = end_of_reply(w, repetition);
+    size_t end = w->is_exec ? w->command_count : repetition + 1;
     for (size_t i = 0; !w->is_exec && i < w->commands[first].first_step; i++)
         positions[w->steps[i].part] += !w->steps[i].skipped;
     if (w->is_exec) {
@@ -156,8 +152,9 @@ bool work_reply_repetition(struct work *w, size_t repetition, struct session *cl
         resp_raw(&client->reply, w->unmet.ptr, w->unmet.len);
         return true;
     }
-    if (w->is_exec) resp_array(&client->reply, end_of_reply(w, repetition) - w->condition_count);
-    for (size_t i = w->is_exec ? w->condition_count : repetition; i < end_of_reply(w, repetition); i++)
+    if (w->is_exec) resp_array(&client->reply, w->command_count - w->condition_count);
+    for (size_t i = w->is_exec ? w->condition_count : repetition;
+         i < (w->is_exec ? w->command_count : repetition + 1); i++)
         write_reply(w, &w->commands[i], &client->reply);
     client->db = keyspace_database(w->context->keyspace, w->last_db);
     client->db_index = w->last_db;

@@ -1,6 +1,4 @@
-"""A client's pipelined scripts share a transaction across shards, and none fares worse than by itself."""
-import select
-
+"""A client's pipelined scripts run across shards, and each fares as it would by itself."""
 import pytest
 
 from lib import Deployment, succeeds, wait_until
@@ -8,7 +6,7 @@ from lib.moves import slot_of
 from lib.resp import encode, read_or_error
 from lib.scaling import CLUSTER_MODE, start_cluster
 from lib.shards import start_shards
-from lib.transactions import count, wait_until_settled
+from lib.transactions import count
 
 pytestmark = pytest.mark.fixed_slots
 
@@ -48,15 +46,14 @@ def deployment(sandbox):
 
 
 @pytest.mark.parametrize("keys, coordinator", [((A, C), "shard2"), ((A, A + "list", A + "x", A + "y", A + "z", C), "shard0")])
-def test_jobs_with_undeclared_keys_share_commits(deployment, keys, coordinator):
+def test_jobs_with_undeclared_keys_run_where_most_keys_are(deployment, keys, coordinator):
     add_jobs(deployment.proxy.connect(), keys)
-    assert count(deployment.primary(coordinator), "transactions_committed") == total(deployment, "transactions_committed") < 150
+    assert count(deployment.primary(coordinator), "transactions_committed") == total(deployment, "transactions_committed") > 0
 
 
-def test_jobs_of_a_queue_on_one_shard_share_commits(deployment):
+def test_jobs_of_a_queue_on_one_shard_keep_their_order(deployment):
     """The proxy has sent them all to that shard before it learns that they need others."""
     add_jobs(deployment.proxy.connect(), (A, A + "list"))
-    assert total(deployment, "transactions_committed") < 150
 
 
 def test_other_requests_keep_their_places_among_such_jobs(deployment):
@@ -101,29 +98,13 @@ def test_a_full_shard_fails_only_its_own_scripts(deployment):
         deployment.primary(full).run("CONFIG", "SET", "maxmemory", 0)
 
 
-def test_slow_scripts_and_long_replies_go_one_by_one(deployment):
+def test_slow_scripts_and_long_replies_have_their_own_commits(deployment):
     c = deployment.proxy.connect()
     slow = "local since = os.clock() while os.clock() - since < 0.06 do end " + INCR_BOTH
     assert answers(c, [script(slow)] * 4) == [1, 2, 3, 4]
     long = "return string.rep(redis.call('INCR', KEYS[1]), 70000)"
     assert answers(c, [script(long)] * 4) == [b"%d" % n * 70000 for n in range(5, 9)]
     assert total(deployment, "transactions_committed") == 8
-
-
-def test_an_early_end_shows_no_write_before_it_is_safe(sandbox):
-    deployment = start_cluster(sandbox, ("one", "two"), members=2)
-    deployment.set_acks(1, "two")
-    coordinator = deployment.primary("two")
-    c, reader = coordinator.connect(), coordinator.connect()
-    for verb in ("torc-shard-by-tag", "torc-coordinate"):
-        c.run("CLIENT", "CAPA", verb, "")
-    answers(c, [("MULTI",), *[script("return string.rep(redis.call('INCR', ARGV[1]), 70000)", (A, C), [C + "undeclared"])] * 2])
-    with deployment.replicas("two")[0].paused():
-        c.send("EXEC", "TORC-JOINED")
-        wait_until(lambda: count(coordinator, "transaction_commit_records"), "the first script has run")
-        reader.send("GET", C + "undeclared")
-        assert not select.select([reader.socket], [], [], 0.2)[0]
-    assert reader.read() == b"1"
 
 
 def test_a_killed_script_fails_alone(deployment):
@@ -143,20 +124,6 @@ def test_a_chain_of_keys_takes_no_quadratic_time(deployment):
     step = "local at = redis.call('GET', KEYS[1] .. redis.call('GET', KEYS[2])) redis.call('SET', KEYS[2], at) return at"
     assert answers(c, [script(step)] * 100) == [b"%d" % n for n in range(1, 101)]
     assert deployment.primary("shard2").info("commandstats")["cmdstat_get"]["calls"] < 3000
-
-
-def test_scripts_whose_connection_is_lost_run_once(deployment):
-    c, coordinator = deployment.proxy.connect(), deployment.primary("shard2")
-    c.run("SUNION", A, B, C)
-    before = count(coordinator, "transaction_batches")
-    with deployment.primary("shard0").paused():
-        send(c, [script(INCR_BOTH, (C, other)) for other in (B, A, A, A)])
-        wait_until(lambda: count(coordinator, "transaction_batches") >= before + 2, "the joined scripts are on their way")
-        line, = (line for line in coordinator.run("CLIENT", "LIST").splitlines() if "cmd=exec" in line)
-        coordinator.run("CLIENT", "KILL", "ID", line.split()[0][3:])
-    assert [c.read() for _ in range(4)] == [1, 2, 3, 4]
-    assert c.run("MGET", A, C) == [b"3", b"4"]
-    wait_until_settled(deployment)
 
 
 @pytest.mark.parametrize("rights", [(), ("-multi",), ("-exec",)])
@@ -222,3 +189,10 @@ def test_time_agrees_with_the_expiry_of_keys(deployment):
     return redis.call('PEXPIRETIME', KEYS[1]) - now[1] * 1000 - math.floor(now[2] / 1000)"""
     ttls = sorted(answers(deployment.proxy.connect(), [script(text)] * 60))
     assert abs(ttls[30] - 100000) <= 2
+
+
+def test_time_passes_between_the_scripts(deployment):
+    text = """local since = os.clock() while os.clock() - since < 0.002 do end
+    redis.call('INCR', KEYS[1]) redis.call('INCR', KEYS[2]) local now = redis.call('TIME') return now[1] * 1000000 + now[2]"""
+    times = answers(deployment.proxy.connect(), [script(text)] * 20)
+    assert min(later - earlier for earlier, later in zip(times, times[1:])) > 500
