@@ -85,7 +85,8 @@ def find_problems(world, is_last_round):
 
 def follow_advice(world, accepts_loss=False):
     """Runs `up` everywhere, and does what the messages say, until all machines are ready and `check` passes."""
-    deadline_s = time.monotonic() + TIMEOUT_S
+    # With slow loads, a catch-up takes a minute, because each of its steps is delayed. A relay's replica begins only after the relay.
+    deadline_s = time.monotonic() + TIMEOUT_S * (3 if world.has("slow-loads") else 1)
     for rounds in itertools.count(1):
         is_last_round = rounds >= 6 and time.monotonic() > deadline_s
         trouble = find_trouble(world) or find_problems(world, is_last_round)
