@@ -1,0 +1,216 @@
+/* See scratch.h. */
+#include "ctl/transfer/scratch.h"
+#include "common/base/mem.h"
+#include "common/metrics/disk_capacity.h"
+#include "common/service/limits.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define OPEN_FOLDERS_MAX 4
+#define MACHINE_SHARE    4
+#define LOW_PRIORITY     10
+
+const char *scratch_path(struct scratch *s, const char *subfolder, const char *name) {
+    buf_clear(&s->path);
+    buf_printf(&s->path, "%s/%s%s", buf_cstr(&s->folder), subfolder, name);
+    return buf_cstr(&s->path);
+}
+
+void scratch_read(struct scratch *s, const char *name, struct buf *out) {
+    FILE *file = fopen(scratch_path(s, "", name), "re");
+    char piece[4096];
+    for (size_t len; file && (len = fread(piece, 1, sizeof(piece), file)) > 0;)
+        buf_append(out, piece, len);
+    if (file) fclose(file);
+}
+
+uint64_t scratch_memory_share(const struct scratch *s) {
+    return limits_memory_bytes(s->shards->ctl->link.io) / MACHINE_SHARE;
+}
+
+/* --- the server --- */
+
+/* If memory runs out, the kernel is to end this server, and not one that serves clients. */
+static void give_way(void) {
+    int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
+    if (fd >= 0 && write(fd, "1000", 4) < 0) perror("oom_score_adj");
+    setpriority(PRIO_PROCESS, 0, LOW_PRIORITY);
+}
+
+static bool start_server(struct scratch *s) {
+    char maxdisk[24], maxmemory[24], own[PATH_MAX] = "";
+    snprintf(maxdisk, sizeof(maxdisk), "%" PRIu64,
+             s->maxdisk ? s->maxdisk + SEGMENTS_MIN * (uint64_t)SERVER_SEGMENT_BYTES : 0);
+    snprintf(maxmemory, sizeof(maxmemory), "%" PRIu64, s->maxdisk ? s->maxmemory : 0);
+    struct buf program = {0};
+    const char *slash = readlink("/proc/self/exe", own, sizeof(own) - 1) > 0 ? strrchr(own, '/') : NULL;
+    buf_printf(&program, "%.*storc-server", slash ? (int)(slash + 1 - own) : 0, own);
+    const char *path = buf_cstr(&program), *folder = buf_cstr(&s->folder);
+    int log = open(scratch_path(s, "", "log"), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    pid_t pid = log >= 0 && access(path, X_OK) == 0 ? fork() : -1;
+    if (pid == 0) {
+        prctl(PR_SET_PDEATHSIG, SIGKILL);
+        if (s->command) give_way();
+        if (chdir(folder) == 0 && dup2(log, STDOUT_FILENO) >= 0 && dup2(log, STDERR_FILENO) >= 0)
+            execl(path, path, "--port", "0", "--unixsocket", "./socket", "--appendonly", "yes", "--save", "",
+                  "--auto-aof-rewrite-percentage", "0", "--databases", "1024", "--loglevel", "warning",
+                  "--maxclients", "16", "--maxdisk", maxdisk, "--maxmemory", maxmemory, "--import-mode",
+                  s->command ? "yes" : "no", NULL);
+        _exit(1);
+    }
+    if (pid < 0)
+        ctl_error(s->shards->ctl, "%s, which reads append-only files, cannot be run: %s", path,
+                  strerror(errno));
+    else
+        s->server = pid;
+    if (log >= 0) close(log);
+    buf_deinit(&program);
+    return pid > 0;
+}
+
+static bool is_running(struct scratch *s) {
+    shards_keep_alive(s->shards);
+    if (s->server && waitpid(s->server, NULL, WNOHANG) != 0) s->server = 0;
+    return s->server;
+}
+
+static void on_reply(void *link, struct slice reply) {
+    struct ctl_link *l = link;
+    buf_clear(&l->reply);
+    if (reply.ptr) buf_append_slice(&l->reply, reply);
+    l->answered = true;
+}
+
+/* These three return false if the server ends. Loading and saving take as long as the data needs. */
+static bool connect_to(struct scratch *s, struct ctl_link *l, const struct io_addr *socket) {
+    bool is_open = false;
+    CTL_WAIT(w, l, CTL_WAIT_FOREVER) {
+        int pid;
+        if (!is_running(s) || l->failed || l->up) break;
+        if (is_open || !io_unix_lives(socket, &pid)) continue;
+        resp_client_open(&l->conn, scratch_path(s, "", "socket"), 0, false, &l->login, NULL);
+        is_open = true;
+    }
+    return l->up;
+}
+
+static bool ask(struct scratch *s, struct ctl_link *l, const struct slice *words, size_t count) {
+    if (!l->up) return false;
+    l->answered = false;
+    resp_client_send_argv(&l->conn, words, (unsigned)count, on_reply, l);
+    while (!l->answered && is_running(s))
+        io_turn(l->io, 100000);
+    return l->answered && l->reply.len;
+}
+
+/* A load would wait without end for room on the disk or in the machine's memory. */
+static bool await_data(struct scratch *s, struct ctl_link *l) {
+    const struct slice words[] = {SLICE("INFO"), SLICE("memory"), SLICE("persistence")};
+    CTL_WAIT(w, l, CTL_WAIT_FOREVER) {
+        if (!ask(s, l, words, 3)) break;
+        struct slice info = buf_slice(&l->reply);
+        if (info_text_is(info, "loading", "0")) return true;
+        if (info_text_is(info, "disk_status", "failing") || info_text_int(info, "disk_halts_loading")) break;
+        if (ctl_wait_every(&w, 5000))
+            ctl_say(s->shards->ctl, "The temporary server has loaded %" PRId64 " MB.\n",
+                    info_text_int(info, "loading_loaded_bytes") >> 20);
+    }
+    return false;
+}
+
+static bool send_command(struct scratch *s, struct ctl_link *l) {
+    struct slice *words = mem_alloc(s->command->count * sizeof(*words));
+    for (size_t i = 0; i < s->command->count; i++)
+        words[i] = text_slice(&s->command->items[i]);
+    bool ok = ask(s, l, words, s->command->count) && ctl_is_ok(l, &l->reply);
+    if (ok) buf_append_slice(&s->reply, buf_slice(&l->reply));
+    mem_free(words);
+    return ok;
+}
+
+/* The server's warnings tell of damage, and of an incomplete last command that it has dropped. */
+bool scratch_save(struct scratch *s, const char *what) {
+    struct ctl *c = s->shards->ctl;
+    struct ctl_link link;
+    struct io_addr socket;
+    struct buf log = {0};
+    if (!io_addr_parse(&socket, scratch_path(s, "", "socket"), 0))
+        return ctl_error(c, "TMPDIR is too long for a Unix socket");
+    if (!start_server(s)) return false;
+    ctl_link_init_like(&link, &(struct ctl_link){.io = c->link.io});
+    bool ok = connect_to(s, &link, &socket) && await_data(s, &link) &&
+              (!s->command || send_command(s, &link)) && ask(s, &link, &SLICE("SAVE"), 1) &&
+              ctl_is_ok(&link, &link.reply);
+    ctl_link_deinit(&link);
+    if (s->server && kill(s->server, SIGKILL) == 0) waitpid(s->server, NULL, 0);
+    scratch_read(s, "log", &log);
+    if (log.len) fprintf(stderr, "The temporary server has logged:\n%s", buf_cstr(&log));
+    buf_deinit(&log);
+    return ok || ctl_error(c,
+                           "%s could not be loaded and saved as a snapshot. Check it with torc-check, and "
+                           "check the free memory and the room in TMPDIR",
+                           what);
+}
+
+/* --- the folder --- */
+
+static int remove_entry(const char *path, const struct stat *file, int type, struct FTW *walk) {
+    return remove(path);
+}
+
+/* Runs in a child, and deletes the folder when the pipe is closed. Exits with 0 or an errno. */
+static void run_cleaner(const char *folder, int pipe_end) {
+    char byte;
+    setsid(); /* a signal to torc-ctl's process group must not end it */
+    signal(SIGTERM, SIG_IGN);
+    dup2(pipe_end, STDIN_FILENO);
+    closefrom(STDIN_FILENO + 1);
+    while (read(STDIN_FILENO, &byte, 1) < 0 && errno == EINTR)
+        continue;
+    _exit(nftw(folder, remove_entry, OPEN_FOLDERS_MAX, FTW_DEPTH | FTW_PHYS) == 0 ? 0 : errno);
+}
+
+/* The server inherits the pipe, so the cleaner also waits for its end. */
+bool scratch_open(struct scratch *s, struct shards *shards) {
+    const char *parent = getenv("TMPDIR");
+    int ends[2];
+    *s = (struct scratch){.shards = shards, .cleaner = -1};
+    buf_printf(&s->folder, "%s/torc-import-XXXXXX", parent && parent[0] ? parent : "/var/tmp");
+    const char *folder = buf_cstr(&s->folder);
+    if (mkdtemp(s->folder.ptr) == NULL) {
+        ctl_error(shards->ctl, "%s cannot be made: %s. TMPDIR chooses another folder", folder,
+                  strerror(errno));
+    } else if (pipe(ends) != 0 || (s->cleaner = fork()) < 0) {
+        ctl_error(shards->ctl, "no process can be started: %s", strerror(errno));
+        rmdir(folder);
+    } else {
+        if (s->cleaner == 0) run_cleaner(folder, ends[0]);
+        close(ends[0]);
+        s->cleaner_pipe = ends[1];
+        return true;
+    }
+    buf_deinit(&s->folder);
+    return false;
+}
+
+void scratch_close(struct scratch *s) {
+    int status = 0;
+    close(s->cleaner_pipe);
+    waitpid(s->cleaner, &status, 0);
+    if (status != 0)
+        ctl_say(s->shards->ctl, "Note: %s could not be deleted: %s.\n", buf_cstr(&s->folder),
+                strerror(WIFEXITED(status) ? WEXITSTATUS(status) : EINTR));
+    buf_deinit(&s->folder);
+    buf_deinit(&s->path);
+    buf_deinit(&s->reply);
+}

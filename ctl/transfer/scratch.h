@@ -1,0 +1,38 @@
+/* A temporary torc-server that turns an append-only file into a snapshot. Only a server can run the file's
+ * commands, and a server also repairs and appends to what it loads, so it gets a private folder:
+ *
+ *      scratch_open ─► put the files at scratch_path ─► scratch_save ─► open dump.rdb ─► scratch_close
+ *
+ * The server listens only on a Unix socket in that folder, and ends with torc-ctl. A further process deletes
+ * the folder, so that no copy of the data stays if torc-ctl is killed. */
+#ifndef TORC_CTL_SCRATCH_H
+#define TORC_CTL_SCRATCH_H
+
+#include "ctl/transfer/shards.h"
+
+struct scratch {
+    struct shards *shards; /* borrowed; their connections are kept alive */
+    struct buf folder, path;
+    pid_t server; /* 0: none is running */
+    pid_t cleaner;
+    int cleaner_pipe;
+
+    /* For scratch_save. With `maxdisk`, values beyond `maxmemory` go to the folder. */
+    uint64_t maxdisk, maxmemory;
+    /* Borrowed; NULL: none. For a rebuild: it is sent before SAVE, no key expires, and the server has a low
+     * priority. */
+    const struct texts *command;
+    struct buf reply; /* to that command */
+};
+
+/* The functions that return false have called ctl_error. scratch_close follows only a successful open. */
+bool scratch_open(struct scratch *s, struct shards *shards);
+void scratch_close(struct scratch *s);
+/* `subfolder` is empty, or ends with a slash. The result is valid until the next call. */
+const char *scratch_path(struct scratch *s, const char *subfolder, const char *name);
+void scratch_read(struct scratch *s, const char *name, struct buf *out); /* appends a small file */
+uint64_t scratch_memory_share(const struct scratch *s); /* of this machine, which may also run servers */
+/* Loads the files, and saves dump.rdb. `what` names them in an error. */
+bool scratch_save(struct scratch *s, const char *what);
+
+#endif
