@@ -607,6 +607,16 @@ static void init_aof(struct server *s) {
     aof_init(&s->aof, &parts);
 }
 
+static bool start_history(struct server *s) {
+    struct history_window *h = &s->history;
+    h->aof = &s->aof;
+    h->guard = &s->guard;
+    h->layout = &s->migration.layout;
+    h->space = &s->space;
+    h->comes_into_use = &s->modules.more_are_in_use;
+    return history_window_start(h, &s->repl.stream);
+}
+
 static bool start_persistence(struct server *s) {
     struct persist *p = &s->persist;
     p->io = s->io;
@@ -742,6 +752,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     log_notice(&s->log, "Server initialized");
     start_replication(s);
     start_migration(s);
+    if (!start_history(s)) return false;
     inquiries_init(&s->inquiries, s->exec, &s->keyspace, s->io, &s->persist.loading);
     s->receipts = receipts_create(s->exec, &s->keyspace, s->io, &s->inquiries);
     start_transactions(s);
@@ -781,6 +792,7 @@ void server_destroy(struct server **server) {
     transactions_deinit(&s->transactions);
     live_view_destroy(&s->view);
     http_server_destroy(&s->metrics.monitoring.http);
+    history_window_deinit(&s->history);
     migration_deinit(&s->migration);
     if (s->started) repl_deinit(&s->repl);
     guard_deinit(&s->guard);

@@ -129,7 +129,8 @@ static void list_modules(struct server *s) {
         {&persist_module, &s->persist},
         {&tail_module, s->pubsub},
         {&safety_module, &s->guard}, /* before aof and repl, which send what it asks for */
-        {&aof_module, &s->aof},      /* behind the background work that writes to it */
+        {&history_module, &s->history},
+        {&aof_module, &s->aof}, /* behind the background work that writes to it */
         {&space_watch_module, &s->space},
         {&reclaim_module, &s->reclaim},
         {&repl_module, &s->repl},
@@ -218,6 +219,9 @@ static void register_state(struct server *s) {
     state_register(ks, &templates_state, ks);
     state_register(ks, &disk_mark_state, &s->disk);
     state_register(ks, &tail_state, s->pubsub);
+    state_register(ks, &layout_log_state, &s->migration.layout);
+    state_register(ks, &timelines_state, &s->history.timelines); /* behind the locks, whose stamps stay 0 */
+    state_register(ks, &history_homes_state, &s->history);
 }
 
 static void reset_stats(void *owner) {
@@ -243,6 +247,7 @@ static void collect_steps(struct modules *modules, enum module_stage stage) {
         if (m->module->step[stage] && is_in_use(m))
             *next++ = (struct module_step){m->module->step[stage], m->self};
     }
+    *next = (struct module_step){0};
 }
 
 /* The arrays stay where they are, because a script may have yielded within a stage. */

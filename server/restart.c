@@ -2,6 +2,7 @@
  * override it, and the arguments that are added here. */
 #include "server/restart.h"
 #include "common/acl/registry.h"
+#include "common/backup/moments.h"
 #include "common/metrics/disk_capacity.h"
 #include "common/service/restart.h"
 #include "common/service/restart_check.h"
@@ -114,13 +115,14 @@ static void add_facts(struct server *s, struct restart_check *check) {
 
 /* These facts have the names of the options that a restart takes from the configuration, and their values. */
 static void add_options_at_risk(struct server *s, struct restart_check *check) {
-    static const char *const names[] = {"appendonly", "save", "maxmemory", "maxdisk"};
+    static const char *const names[] = {"appendonly", "save", "maxmemory", "maxdisk", "history"};
     struct buf value = {0};
     buf_printf(&value, "%lld", (long long)budget_facts(s->keyspace.budget).used);
     restart_check_add_fact(check, FACT_MEMORY, buf_cstr(&value));
     for (size_t i = 0; i < CONF_COUNT(names); i++) {
         if (is_passed_on(s, names[i]) || server_has_shared(s, SHARED_OPTION, slice_of(names[i]))) continue;
         if (strcmp(names[i], "maxdisk") == 0 && s->keyspace.disk == NULL) continue;
+        if (strcmp(names[i], "history") == 0 && s->history.seconds == 0) continue;
         buf_clear(&value);
         conf_print(s->conf, names[i], &value);
         restart_check_add_fact(check, names[i], buf_cstr(&value));
@@ -350,6 +352,7 @@ static bool is_risk(const struct judgement *j, const char *name, const char *run
         return strcmp(running, "yes") == 0 && !j->server->aof.conf.appendonly;
     if (strcmp(name, "save") == 0) return running[0] && is_empty && !j->will_append;
     if (strcmp(name, "maxdisk") == 0) return limit < former;
+    if (strcmp(name, "history") == 0) return j->server->history.seconds < span_seconds(running);
     return strcmp(name, "maxmemory") == 0 && !fits_alone(j->used_memory, limit) &&
            (former == 0 || limit < former);
 }

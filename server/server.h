@@ -28,6 +28,7 @@
 #include "server/dismissal.h"
 #include "server/exec/exec.h"
 #include "server/exec/memory_gate.h"
+#include "server/history/history.h"
 #include "server/keyspace/background/compactor.h"
 #include "server/keyspace/keyspace.h"
 #include "server/keyspace/state/inherited_watches.h"
@@ -106,6 +107,7 @@ struct server {
     struct repl repl;
     struct guard guard;
     struct migration migration;
+    struct history_window history;
     struct inquiries inquiries;
     struct receipts *receipts;
     struct inherited_watches inherited_watches;

@@ -9,6 +9,7 @@ const struct safeguard_spec safeguard_specs[SAFEGUARD_COUNT] = {
     [SAFEGUARD_POLICY] = {"maxmemory-policy", "maxmemory_policy", false},
     [SAFEGUARD_LIBRARY_COUNT] = {NULL, "number_of_libraries", false},
     [SAFEGUARD_MAXDISK] = {"maxdisk", "maxdisk", false},
+    [SAFEGUARD_HISTORY] = {NULL, "history_seconds", false},
     [SAFEGUARD_LIBRARIES] = {NULL, "libraries_digest", true},
     [SAFEGUARD_USERS] = {NULL, NULL, true},
     [SAFEGUARD_SAVE] = {"save", "config_save", false},
@@ -53,8 +54,8 @@ void safeguards_read(struct safeguards *s, struct slice info) {
             if (safeguard_specs[i].field && slice_eq(name, slice_of(safeguard_specs[i].field)))
                 safeguards_set(s, i, value);
     }
-    if (s->known[SAFEGUARD_MAXMEMORY] && !s->known[SAFEGUARD_MAXDISK])
-        safeguards_set(s, SAFEGUARD_MAXDISK, SLICE("0"));
+    for (enum safeguard i = SAFEGUARD_MAXDISK; i <= SAFEGUARD_HISTORY; i++)
+        if (s->known[SAFEGUARD_MAXMEMORY] && !s->known[i]) safeguards_set(s, i, SLICE("0"));
     s->rewrite_fails = has_value(s, SAFEGUARD_APPENDONLY, "yes") && rewrite_fails(info);
 }
 
@@ -154,6 +155,17 @@ static void compare_users(const struct pair *p, struct findings *out) {
         p->model->host, p->model->port);
 }
 
+/* A primary without the option stamps nothing, so the data set has no moments meanwhile. */
+static void compare_history(const struct pair *p, struct findings *out) {
+    if (!differs(p, SAFEGUARD_HISTORY)) return;
+    findings_add(out, FINDING_PROBLEM, p->group,
+                 "%s:%u of %s keeps %s seconds of history, and %s:%u keeps %s.", p->server->host,
+                 p->server->port, p->group, p->own->values[SAFEGUARD_HISTORY], p->model->host, p->model->port,
+                 p->other->values[SAFEGUARD_HISTORY]);
+    findings_fix(out, "Give all servers the same option 'history'.");
+    findings_fix_with_file(out, "On every machine, put the same 'history'" FIX_THEN_APPLY);
+}
+
 static struct pair pair_of(const struct compared_group *g, unsigned member,
                            const struct compared_group *model) {
     bool may_differ = g != model && (g->is_reserved || model->is_reserved);
@@ -171,6 +183,7 @@ void safeguards_compare_members(const struct compared_group *g, struct findings 
         struct pair p = pair_of(g, i, g);
         compare_options(&p, out);
         compare_users(&p, out);
+        compare_history(&p, out);
     }
 }
 
@@ -226,5 +239,6 @@ void safeguards_compare_shards(const struct compared_group *g, const struct comp
     report_weaker_persistence(&p, model, g, out);
     compare_options(&p, out);
     compare_users(&p, out);
+    compare_history(&p, out);
     compare_functions(&p, g->is_joining, out);
 }

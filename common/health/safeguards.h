@@ -22,6 +22,7 @@ enum safeguard {
     SAFEGUARD_LIBRARY_COUNT,
 
     SAFEGUARD_MAXDISK, /* 0 where INFO lacks it */
+    SAFEGUARD_HISTORY, /* the same */
     SAFEGUARD_LIBRARIES,
     SAFEGUARD_USERS, /* not in INFO: the caller may set it, with safeguards_set */
 

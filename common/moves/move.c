@@ -92,7 +92,8 @@ enum move_state move_sentinel_step(const struct record *r, const struct move_rep
     bool failed = from == PHASE_FAILED || from == PHASE_REFUSED || to == PHASE_FAILED || to == PHASE_REFUSED;
 
     if (rule_may_abort(m) && (give_up || failed || !has_original_epochs(r))) return MOVE_ABORTED;
-    if (m->state == MOVE_COPY && to == PHASE_READY && has_original_epochs(r)) return MOVE_MOVED;
+    bool has_clocks = target->clock_s == 0 || from == PHASE_FROZEN; /* for the move's stamp */
+    if (m->state == MOVE_COPY && to == PHASE_READY && has_clocks && has_original_epochs(r)) return MOVE_MOVED;
     if (m->state == MOVE_MOVED && to == PHASE_LIVE) return MOVE_DROP;
     if (m->state == MOVE_DROP && from == PHASE_CLEAN) return MOVE_DONE;
     return m->state;

@@ -47,6 +47,7 @@ void move_report_print(const struct move_report *report, struct buf *out) {
                (unsigned long long)report->epoch, phase_names[report->phase],
                (unsigned long long)report->keys_done, (unsigned long long)report->keys_total,
                (unsigned long long)report->bytes_done, (unsigned long long)report->bytes_total);
+    if (report->clock_s) buf_printf(out, " @%lld", (long long)report->clock_s);
     if (report->reason[0]) buf_printf(out, " %s", report->reason);
 }
 
@@ -58,6 +59,7 @@ bool move_report_parse(struct move_report *report, struct slice text) {
         !take_number(&text, &report->bytes_total))
         return false;
     report->phase = (enum move_phase)phase;
+    report->clock_s = take_clock(&text);
     copy_reason(report->reason, sizeof(report->reason), text);
     return true;
 }

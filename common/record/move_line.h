@@ -62,7 +62,7 @@ enum move_phase {
 /* While its step returns a phase other than PHASE_NONE, a primary sends `MOVE <text>` on every heartbeat
  * connection: at once when the phase changes, and otherwise about every 100 ms. The text is one string:
  *
- *      <id> <epoch> <phase> <keys done> <keys total> <bytes done> <bytes total> [<reason…>]
+ *      <id> <epoch> <phase> <keys done> <keys total> <bytes done> <bytes total> [@<clock>] [<reason…>]
  *
  * The source counts the copy, with estimated totals, and later the keys that it has dropped. The target
  * counts what it has received. A move whose phases and counts all stand still times out. */
@@ -71,6 +71,7 @@ struct move_report {
     uint64_t epoch; /* in which the sender is the primary */
     enum move_phase phase;
     uint64_t keys_done, keys_total, bytes_done, bytes_total;
+    int64_t clock_s; /* with PHASE_FROZEN and PHASE_READY; see take_clock */
     /* A sentence for the operator, with PHASE_FAILED and PHASE_REFUSED. With PHASE_WAITING it is optional,
      * and keeps the move from timing out. */
     char reason[MOVE_REASON_MAX + 1];

@@ -58,6 +58,7 @@ void pin_report_print(const struct pin_report *report, struct buf *out) {
     buf_printf(out, "%" PRIu64 " %" PRIu64 " %s ", report->id, report->epoch, verdicts[report->verdict]);
     if (report->verdict >= PIN_COPYING)
         buf_printf(out, "%" PRIu64 " %" PRIu64 " ", report->keys_sent, report->keys_leaving);
+    if (report->clock_s) buf_printf(out, "@%" PRId64 " ", report->clock_s);
     buf_append_str(out, report->reason);
 }
 
@@ -70,6 +71,7 @@ bool pin_report_parse(struct pin_report *report, struct slice text) {
         !(take_number(&text, &report->keys_sent) && take_number(&text, &report->keys_leaving)))
         return false;
     report->verdict = (enum pin_verdict)verdict;
+    report->clock_s = take_clock(&text);
     copy_reason(report->reason, sizeof(report->reason), text);
     return true;
 }

@@ -13,7 +13,7 @@
  * change if they find one. Members report, a replica with the epoch 0:
  *
  *      PINS <id> <epoch> searching|ready|refused [<reason>]
- *      PINS <id> <epoch> copying|copied|live <keys sent> <keys leaving> [<reason>] */
+ *      PINS <id> <epoch> copying|copied|live <keys sent> <keys leaving> [@<clock>] [<reason>] */
 #ifndef TORC_RECORD_PIN_CHANGE_H
 #define TORC_RECORD_PIN_CHANGE_H
 
@@ -53,6 +53,7 @@ struct pin_report {
     uint64_t id, epoch;
     enum pin_verdict verdict;
     uint64_t keys_sent, keys_leaving;
+    int64_t clock_s; /* with PIN_COPIED; see take_clock */
     char reason[PIN_REASON_MAX];
 };
 

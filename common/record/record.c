@@ -118,6 +118,7 @@ static void print_pins(const struct record *r, struct buf *out) {
     for (unsigned i = 0; i < r->pin_home_count; i++)
         print_home(out, "pin-home", r->pin_homes[i].pin.name, &r->pin_homes[i].home);
     pin_change_print(&r->pin_change, out);
+    if (r->move_stamp_s) buf_printf(out, "move-stamp %lld\n", (long long)r->move_stamp_s);
 }
 
 static void print_head(const struct record *r, struct buf *out) {

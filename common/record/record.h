@@ -26,6 +26,7 @@
  *      pins bull:* db2                            common/slots/pins.h
  *      pin-home <pin> <site> [only]               its slot stays on groups with that home
  *      pin-change …                               the latest change of a pin (pin_change.h)
+ *      move-stamp <seconds>                       the stamp of the latest move or change of a pin
  *      colocation …                               slots that are kept on one shard (colocation.h)
  *      setting <group> <name> <value…>
  *
@@ -171,6 +172,7 @@ struct record {
     struct move_plan plan;
     struct pins pins;
     struct pin_change pin_change;
+    int64_t move_stamp_s; /* 0: none */
     struct colocation colocation;
     char standby[RECORD_SITE_MAX + 1];     /* "": no site is a standby */
     struct record_round_trip *round_trips; /* owned */

@@ -422,6 +422,8 @@ static bool take_line(struct reader *r, struct slice line) {
         return colocation_parse_line(&r->record->colocation, word, rest) || fail(r, "invalid colocation");
     if (slice_eq(word, SLICE("pin-move")))
         return pin_change_parse_move(&r->record->pin_change, rest) || fail(r, "invalid pin move");
+    if (slice_eq(word, SLICE("move-stamp")))
+        return num_parse_int64(rest.ptr, rest.len, &r->record->move_stamp_s) || fail(r, "invalid stamp");
     if (slice_eq(word, SLICE("setting"))) return take_setting(r, rest);
     buf_append_slice(&r->record->others, line);
     buf_append_char(&r->record->others, '\n');

@@ -39,6 +39,15 @@ static inline unsigned take_choice(struct slice *rest, const char *const *names,
     return i;
 }
 
+/* A report may have "@<seconds>" before its reason: the sender's clock, if `history` is on. Otherwise it is
+ * 0. */
+static inline int64_t take_clock(struct slice *rest) {
+    int64_t seconds;
+    if (rest->len == 0 || rest->ptr[0] != '@') return 0;
+    struct slice word = next_word(rest);
+    return num_parse_int64(word.ptr + 1, word.len - 1, &seconds) && seconds > 0 ? seconds : 0;
+}
+
 /* Copies a sentence so that it fits on one line: it is cut short, and unprintable bytes become spaces. */
 static inline void copy_reason(char *out, size_t size, struct slice text) {
     size_t len = text.len < size ? text.len : size - 1;

@@ -2,6 +2,7 @@
  * replies. A server without sentinels is shown as one shard, with the replicas and problems that its INFO
  * names. */
 #include "common/view/overview.h"
+#include "common/backup/history_reach.h"
 #include "common/backup/report.h"
 #include "common/base/mem.h"
 #include "common/base/printable.h"
@@ -339,6 +340,7 @@ static void check_backups(struct overview *o, struct slice info) {
     struct findings found = {0};
     backup_report_parse(&report, info, 0);
     backup_report_findings(&report, 0, "this server", NULL, &found);
+    history_reach_of_server(info, &found);
     add_printable(o, &found);
     findings_deinit(&found);
 }

@@ -179,14 +179,22 @@ static bool next_change(const struct controller *c, const struct record *r, stru
     return pin_sentinel_step(change, &e, r->version + 1);
 }
 
+static void note_switch(const struct controller *c, struct record *r) {
+    r->move_stamp_s = 0;
+    for (struct record_group *g = r->groups; g < r->groups + r->group_count; g++) {
+        if (g->slots == 0) continue;
+        record_note_version(g, RECORD_LAST_EXPORT, r->pin_change.version);
+        if (report_of(c, r, g)->clock_s > r->move_stamp_s) r->move_stamp_s = report_of(c, r, g)->clock_s;
+    }
+}
+
 static bool decide(void *arg, struct record *r, struct buf *why) {
     const struct controller *c = arg;
     struct pin_change next;
     if (!pin_change_is_active(&r->pin_change) || r->pin_change.id != c->pinning.id ||
         !next_change(c, r, &next, why))
         return false;
-    for (unsigned i = 0; next.stage == PIN_STAGE_SWITCH && i < r->group_count; i++)
-        if (r->groups[i].slots) record_note_version(&r->groups[i], RECORD_LAST_EXPORT, r->pin_change.version);
+    if (next.stage == PIN_STAGE_SWITCH) note_switch(c, r);
     if (next.state == PIN_CHANGE_REFUSED)
         copy_reason(next.reason, sizeof(next.reason), buf_slice(why));
     else if (r->pin_change.state == PIN_CHANGE_CHECKING)

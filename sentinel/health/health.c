@@ -26,14 +26,14 @@ static void check_withdrawal(const struct health *h, const struct record_group *
 static health_deployment_check *const deployment_checks[] = {
     check_record,  check_slot_owners,     check_plan,          check_operations,       check_voters,
     check_standby, check_sentinel_logins, check_shard_backups, check_shard_safeguards, check_losses,
-    check_sites,   check_pin_homes,       check_spread,        check_machines,
+    check_sites,   check_pin_homes,       check_spread,        check_machines,         check_shard_history,
 };
 
 static health_group_check *const group_checks[] = {
     check_withdrawal,   check_primary,    check_replicas,      check_group_slots,
     check_quorum,       check_elections,  check_shared,        check_member_logins,
     check_transactions, check_copies,     check_group_backups, check_member_safeguards,
-    check_wanted_pin,   check_other_zone, check_home,
+    check_wanted_pin,   check_other_zone, check_home,          check_group_history,
 };
 
 struct health health_of(const struct monitored *monitored, const struct peers *peers) {

@@ -64,6 +64,10 @@ health_group_check check_member_logins;
 health_deployment_check check_shard_backups;
 health_group_check check_group_backups;
 
+/* --- history.c --- */
+health_deployment_check check_shard_history;
+health_group_check check_group_history;
+
 /* verify_results.c */
 health_group_check check_copies;
 

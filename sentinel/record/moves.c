@@ -268,6 +268,7 @@ static void commit_move(struct record *r, const struct move_evidence *e) {
     r->groups[target].slots += count;
     record_note_version(&r->groups[source], RECORD_LAST_EXPORT, m->version);
     enter_state(r, MOVE_MOVED);
+    r->move_stamp_s = e->source.clock_s > e->target.clock_s ? e->source.clock_s : e->target.clock_s;
 
     const struct move_report *copied = reports(m, &e->source, PHASE_FROZEN) ? &e->source : &e->target;
     move_plan_add_outcome(&r->plan, m, copied->keys_done, copied->bytes_done, "");

@@ -7,6 +7,7 @@
 #include "common/slots/slot_set.h"
 #include "server/cluster/cluster_int.h"
 #include "server/keyspace/request/keys.h"
+#include "server/keyspace/state/history_clock.h"
 #include "server/keyspace/walk.h"
 
 #define UNLINK_KEYS_MAX 128 /* in one record */
@@ -118,6 +119,10 @@ void cmd_trimslots(struct call *call) {
         resp_errorf(call->reply, "ERR the slot %u is %s", slot,
                     served ? "served by this node" : "being moved");
         return;
+    }
+    if (history_is_on(call->keyspace)) { /* a rebuild has no slots */
+        SLOT_SET_FOR(slot, &slots) journal_slot(call->keyspace, slot);
+        unit_journal_none(call);
     }
     flush_slots(call, &slots);
 }

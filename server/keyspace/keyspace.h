@@ -129,6 +129,15 @@ struct move_mark {
     struct slot_set slots;
 };
 
+/* See state/history_clock.h. */
+struct history_clock {
+    const struct io *io; /* borrowed; NULL: history is off */
+    int64_t now_s;
+    int64_t latest_s; /* the highest stamp in the data's journal; 0: there is none */
+    int64_t fixed_s, offered_s;
+    uint64_t offer_id;
+};
+
 /* What server/memory/compression is told. */
 struct keyspace_compressor {
     void *owner;
@@ -230,6 +239,7 @@ struct keyspace {
     uint64_t pins_serial;     /* grows when the pins are replaced */
     struct pins pins;         /* see data_pins.h */
     struct pin_mark pin_mark; /* see pin_mark.h */
+    struct history_clock history;
 };
 
 static inline struct value_rules keyspace_value_rules(const struct keyspace *ks) {

@@ -423,6 +423,38 @@ TRANSFER SYNC 2
   route       refused
   reply       simple "OK"
 
+TRANSFER HISTORY 2
+  status      built
+  summary     The moments and files of the history
+  since       7.2.0
+  flags       admin noscript no_multi stale internal
+  complexity  O(N) for N files.
+  route       refused
+  reply       array of bulk
+
+TRANSFER READ 4
+  status      built
+  summary     Read up to 1 MB of a file of the history
+  since       7.2.0
+  flags       admin noscript no_multi stale internal
+  complexity  O(N) for N files.
+  route       refused
+  args
+    name string
+    offset integer
+  reply       bulk
+
+TRANSFER REBUILT -2
+  status      built
+  summary     Prepare the temporary server of torc-ctl for its snapshot of a past moment
+  since       7.2.0
+  flags       admin noscript no_multi internal
+  complexity  O(N) for N homes.
+  route       refused
+  args
+    home* string
+  reply       bulk
+
 TRANSFER OPTIONS -3
   status      built
   summary     Which of these options are set for a whole deployment

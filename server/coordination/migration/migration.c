@@ -11,6 +11,7 @@
 #include "server/coordination/migration/delays.h"
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/request/wait.h"
+#include "server/keyspace/state/history_clock.h"
 #include "server/keyspace/state/inherited_watches.h"
 #include "server/keyspace/state/move_mark.h"
 #include "server/loop/loop.h"
@@ -464,6 +465,8 @@ static void send_report(struct migration *m) {
     bool due = m->report.phase != m->reported_phase || now_us - m->reported_us >= REPORT_US;
     m->reported_phase = m->report.phase;
     if (m->report.phase == PHASE_NONE || !due) return;
+    bool is_prepared = m->report.phase == PHASE_FROZEN || m->report.phase == PHASE_READY;
+    m->report.clock_s = is_prepared ? history_clock_offer(m->parts.keyspace, m->report.id) : 0;
     struct buf text = {0};
     move_report_print(&m->report, &text);
     (void)heartbeat_broadcast(&m->parts.guard->heartbeat, "MOVE", buf_cstr(&text));
@@ -543,6 +546,7 @@ void migration_update(struct migration *m) {
     must(ks->conf.slotted);
     move_log_confirm(&m->log);
     if (update_replay(m)) return;
+    layout_log_update(&m->layout);
     if (held_slots_are_outdated(&m->held) && may_write(m)) compare_held_slots(m);
     bool pins_busy = pinning_update(&m->pinning, is_primary(m));
     begin_report(m);
@@ -697,7 +701,7 @@ static void on_tick(struct io_timer *timer) {}
 void migration_start(struct migration *m, const struct migration_parts *parts) {
     m->parts = *parts;
     m->started = true;
-    m->held.parts = m->log.parts = &m->parts;
+    m->held.parts = m->layout.parts = m->log.parts = &m->parts;
     m->replay = (struct move_replay){.parts = &m->parts, .log = &m->log, .held = &m->held};
     import_init(&m->import, &m->parts);
     pinning_start(&m->pinning, &m->parts);
@@ -730,6 +734,7 @@ void migration_deinit(struct migration *m) {
     move_replay_deinit(&m->replay);
     buf_deinit(&m->log.listed);
     buf_deinit(&m->held.text);
+    buf_deinit(&m->layout.text);
 }
 
 /* --- the module --- */

@@ -13,6 +13,7 @@
 #include "server/coordination/migration/export.h"
 #include "server/coordination/migration/held_slots.h"
 #include "server/coordination/migration/import.h"
+#include "server/coordination/migration/layout_log.h"
 #include "server/coordination/migration/move_replay.h"
 #include "server/coordination/migration/pinning.h"
 #include "server/keyspace/keyspace.h"
@@ -63,6 +64,7 @@ struct migration {
 
     struct pinning pinning;
     struct held_slots held;
+    struct layout_log layout;
 
     struct journal_sink tap;
     size_t booked_bytes;

@@ -9,6 +9,7 @@
 #include "server/exec/trials.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/unit.h"
+#include "server/keyspace/state/history_clock.h"
 #include "server/keyspace/state/txn_records.h"
 #include <stdio.h>
 
@@ -286,6 +287,7 @@ static void send_report(struct pinning *p, struct pin_report report) {
     if (is_same && p->reported_us && now_us - p->reported_us < REPORT_US) return;
     struct buf text = {0};
     report.id = p->parts->guard->record.pin_change.id;
+    if (report.verdict == PIN_COPIED) report.clock_s = history_clock_offer(p->parts->keyspace, report.id);
     pin_report_print(&report, &text);
     (void)heartbeat_broadcast(&p->parts->guard->heartbeat, "PINS", buf_cstr(&text));
     buf_deinit(&text);

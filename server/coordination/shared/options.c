@@ -26,6 +26,7 @@ static const char *const of_process[] = {
     /* Release 0.4.0 could not apply these, which would stop a rollback. */
     "bitmap-default-roaring",
     "cluster-bus-port-protected-mode",
+    "history",
     "json-auto-create-deep-paths",
     "json-legacy-rdb-depth-limit",
     "off-cpu-tracking",

@@ -11,6 +11,7 @@
 #include "server/coordination/transaction/kept_replies.h"
 #include "server/coordination/transaction/traces.h"
 #include "server/coordination/transaction/watched_deadline.h"
+#include "server/keyspace/state/history_clock.h"
 #include "server/memory/budget/budget.h"
 
 /* The requests whose work is executed. */
@@ -240,6 +241,8 @@ void batch_take_conditions(struct batch *b, size_t shard, struct slice body) {
     enum link_span span = (enum link_span)fields_number(&in, LINKS_ANYWHERE);
     if (span > b->link_span) b->link_span = span;
     b->shards[shard].link->is_uncontended = fields_number(&in, 1);
+    if (in.rest.len && history_is_on(b->parts->keyspace))
+        history_clock_advance(b->parts->keyspace, (int64_t)fields_number(&in, INT64_MAX / 1000));
 }
 
 /* `shard` is shard_count for the coordinator. */
@@ -474,7 +477,8 @@ static void execute_pops(const struct batch *b, struct txn_request *first) {
 bool batch_execute(struct batch *b) {
     must(b->stage == BATCH_EXECUTING && b->voted == b->shard_count);
     struct keyspace *ks = b->parts->keyspace;
-    int64_t now_ms = ks->now_ms;
+    int64_t now_ms = ks->now_ms, stamp_s = b->read_only ? 0 : history_clock_read(ks);
+    history_clock_fix(ks, stamp_s);
     work_unit_begin(b->parts->work);
     begin_bundle(b);
     ks->now_ms = b->time_ms;
@@ -485,7 +489,11 @@ bool batch_execute(struct batch *b) {
             execute_request(b, r);
         for (size_t i = 0; i < b->shard_count; i++) {
             const struct work_part *part = r->skipped ? NULL : part_at(r, i);
-            fields_put_bytes(&b->shards[i].writes, part ? buf_slice(&part->writes) : SLICE(""));
+            struct slice writes = part ? buf_slice(&part->writes) : SLICE("");
+            if (unlikely(stamp_s) && b->shards[i].writes.len == 0)
+                work_put_stamped_writes(&b->shards[i].writes, stamp_s, writes);
+            else
+                fields_put_bytes(&b->shards[i].writes, writes);
             if (part && part->positions.len)
                 buf_append_slice(&b->shards[i].positions, buf_slice(&part->positions));
         }

@@ -24,7 +24,8 @@ enum message_type {
     /* Body: the highest feature level that the vote promises to apply, the highest among the supplied values,
      * the participant's clock, the earliest deadline of its watched keys, bundles_clock, 1 because it keeps
      * traces, 1 because it answers questions, the link_span of its keys, and 1 if it has not had to wait
-     * (missing up to release 0.5.0). Older servers neither send nor read it, and have the base level. */
+     * (missing up to release 0.5.0). With `history`, that clock follows. Older servers neither send nor read
+     * it, and have the base level. */
     MESSAGE_CONDITIONS = 'F',
     MESSAGE_BUSY = 'b',    /* nothing is locked, because it would have to wait: see MESSAGE_EPOCH_NO_WAIT */
     MESSAGE_RETRY = 'R',   /* nothing is locked, and a later attempt may work; body: an error reply */

@@ -22,6 +22,7 @@
 #include "server/coordination/transaction/work.h"
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/request/working.h"
+#include "server/keyspace/state/history_clock.h"
 #include "server/memory/budget/budget.h"
 #include "server/pubsub/bundle.h"
 
@@ -292,6 +293,8 @@ static void put_conditions(struct job *job) {
     fields_put_number(body, 1); /* it answers questions */
     fields_put_number(body, key_list_link_span(&job->keys, job->participant->parts->keyspace));
     fields_put_number(body, !job->turn.has_waited);
+    if (history_is_on(job->participant->parts->keyspace))
+        fields_put_number(body, (uint64_t)history_clock_read(job->participant->parts->keyspace));
 }
 
 /* Appends a piece of the values, for the request that borrows them. */
@@ -493,6 +496,8 @@ static void apply(struct job *job, const struct txn_record *lock) {
     must(lock->kind == TXN_LOCK && slice_eq(lock->id, job->id));
     key_fields_put(&job->keys.fields, lock->keys, lock->key_count);
     key_list_index(&job->keys, parts->keyspace);
+    if (history_is_on(parts->keyspace) && job->write_count && job->writes[0])
+        history_clock_fix(parts->keyspace, work_writes_first_time_ms(job->writes[0]) / 1000);
     work_unit_begin(parts->work);
     join_bundle(job);
     bool widened = widen_room(job);

@@ -255,6 +255,11 @@ void work_writes_name_values(struct work_writes *writes, struct fetch_pass *pass
  * limits nor rights apply. Appends the replies for work_add_replies. Returns NULL, or why it has skipped a
  * command whose values were still on disk. */
 const char *work_writes_apply(struct work_writes *writes, struct buf *replies);
+/* With `history`, a batch's first writes begin with its stamp. That is a further WRITE_TIME, which the next
+ * one overrides, so every release can apply it. The first appends them as a field; the second returns 0 for
+ * none. */
+void work_put_stamped_writes(struct buf *out, int64_t stamp_s, struct slice writes);
+int64_t work_writes_first_time_ms(const struct work_writes *writes);
 void work_writes_destroy(struct work_writes **writes);
 
 #endif

@@ -53,6 +53,21 @@ void work_writes_destroy(struct work_writes **writes) {
     *writes = NULL;
 }
 
+void work_put_stamped_writes(struct buf *out, int64_t stamp_s, struct slice writes) {
+    struct buf stamp = {0};
+    fields_put_number(&stamp, WRITE_TIME);
+    fields_put_number(&stamp, (uint64_t)stamp_s * 1000);
+    fields_put_number(out, stamp.len + writes.len);
+    buf_append_slice(out, buf_slice(&stamp));
+    buf_append_slice(out, writes);
+    buf_deinit(&stamp);
+}
+
+int64_t work_writes_first_time_ms(const struct work_writes *ws) {
+    struct fields in = {.rest = ws->bytes};
+    return fields_number(&in, UINT8_MAX) == WRITE_TIME ? (int64_t)fields_number(&in, INT64_MAX) : 0;
+}
+
 /* --- reading --- */
 
 static int read_database(const struct work_context *context, struct fields *in) {

@@ -257,12 +257,19 @@ void unit_enclose_end(struct keyspace *ks) {
     u->encloses = u->enclosure_is_open = false;
 }
 
-void unit_append_message(struct keyspace *ks, struct slice text, bool to_stream) {
-    struct unit *u = &ks->unit;
+static inline void append_message(struct unit *u, struct slice text, bool to_stream) {
     const struct slice argv[] = {SLICE("PING"), text};
-    must(!u->exec_journaled);
     append_to(&u->sinks[SINK_FILE], &u->journal_position, -1, argv, 2);
     if (to_stream) append_to(&u->sinks[SINK_STREAM], &u->stream_position, -1, argv, 2);
+}
+
+void unit_append_message(struct keyspace *ks, struct slice text, bool to_stream) {
+    must(!ks->unit.exec_journaled);
+    append_message(&ks->unit, text, to_stream);
+}
+
+void unit_append_ahead(struct keyspace *ks, struct slice text) {
+    append_message(&ks->unit, text, true);
 }
 
 /* MULTI or EXEC, where there are several records between them. */

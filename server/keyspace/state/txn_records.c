@@ -80,6 +80,7 @@ static struct txn_record *add(struct keyspace *ks, enum txn_record_kind kind, st
     const struct txn_record head = {.kind = kind,
                                     .journaled = true,
                                     .since_ms = ks->now_ms,
+                                    .stamp_s = ks->history.latest_s,
                                     .id = id,
                                     .payload = payload,
                                     .key_count = key_count};

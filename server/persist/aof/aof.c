@@ -60,6 +60,7 @@ static bool apply_policy(void *owner, struct conf_error *err) {
 
 static bool apply_gc(void *owner, struct conf_error *err) {
     struct aof *a = owner;
+    if (a->conf.disable_auto_gc && a->keeper && *a->keeper->seconds) return conf_fail(err, AOF_KEEPER_ERROR);
     a->gc_wanted = a->parts.io && !a->conf.disable_auto_gc;
     return true;
 }
@@ -107,6 +108,18 @@ static uint64_t append(void *owner, int db_index, const struct slice *argv, int 
     struct aof *a = owner;
     int64_t time_s = a->conf.timestamps ? a->parts.keyspace->now_ms / 1000 : 0;
     return journal_append(&a->journal, db_index, argv, argc, time_s);
+}
+
+static uint64_t append_for_keeper(void *owner, int db_index, const struct slice *argv, int argc) {
+    struct aof *a = owner;
+    bool begins_unit = !a->journal.in_exec && (db_index >= 0 || argc == 1); /* and is no message */
+    if (begins_unit) a->keeper->before_record(a->keeper->owner);
+    return append(a, db_index, argv, argc);
+}
+
+void aof_set_keeper(struct aof *a, const struct aof_keeper *keeper) {
+    a->keeper = keeper;
+    a->sink.append = keeper ? append_for_keeper : append;
 }
 
 static void listen(struct aof *a, bool on) {
@@ -412,6 +425,7 @@ static int open_increment(struct aof *a, int64_t *size) {
         buf_deinit(&content);
     }
     bool changed = next.incr_count == 0;
+    if (a->keeper == NULL) aof_manifest_release_all(&next);
     *size = 0;
     if (error == 0 && changed)
         fd = error = aof_file_create(p, aof_manifest_new_incr(&next, p->prefix), (struct slice){NULL, 0});
@@ -420,7 +434,7 @@ static int open_increment(struct aof *a, int64_t *size) {
     if (error >= 0 && io_disk_size(p->io, fd) > *size) error = io_disk_truncate(p->io, fd, *size);
     if (error >= 0 && *size)
         error = io_disk_sync(p->io, fd, true); /* what a killed process left is promised, too */
-    if (error >= 0 && changed) error = aof_manifest_store(p, &next);
+    if (error >= 0 && (changed || next.since_s != a->manifest.since_s)) error = aof_manifest_store(p, &next);
     if (error >= 0 && !a->conf.disable_auto_gc && next.history_count) {
         aof_history_delete(p, &next);
         aof_manifest_forget_history(&next);
@@ -433,13 +447,14 @@ static int open_increment(struct aof *a, int64_t *size) {
     return error < 0 ? error : fd;
 }
 
-static int64_t older_bytes(const struct aof *a) {
+static int64_t older_bytes(struct aof *a) {
     int64_t bytes = a->stats.base_size;
     for (int i = 0; i + 1 < a->manifest.incr_count; i++) {
         int64_t size;
         int fd = aof_file_open(&a->place, a->manifest.incrs[i].name, &size);
         if (fd < 0) continue;
         io_disk_close(a->parts.io, fd);
+        a->manifest.incrs[i].bytes = size;
         bytes += size;
     }
     return bytes;
@@ -621,6 +636,7 @@ void aof_begin_anew(struct aof *a) {
 bool aof_apply_appendonly(void *owner, struct conf_error *err) {
     struct aof *a = owner;
     if (a->parts.io == NULL) return true;
+    if (!a->conf.appendonly && a->keeper && *a->keeper->seconds) return conf_fail(err, AOF_KEEPER_ERROR);
     a->on_wanted = false;
     if (!a->conf.appendonly) a->new_base = BASE_NOT_OWED;
     if (a->conf.appendonly == (a->state == AOF_ON)) return true;

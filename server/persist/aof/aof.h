@@ -63,6 +63,7 @@ enum aof_state {
 struct aof_stats {
     uint64_t tail_dropped_bytes; /* at the last load: behind the last verifiable record */
     uint64_t damaged_bytes;      /* passed over by aof-load-damaged */
+    uint64_t failed_commands;    /* in loads */
     int64_t base_size, rewrite_base_size;
     uint64_t rewrites, rewrite_failures; /* failures in a row */
     int64_t last_rewrite_s;              /* -1: none yet */
@@ -82,6 +83,15 @@ struct aof_watch {
     int64_t looked_us;
 };
 
+/* How server/history stamps the journal, and keeps earlier bases with their increments. */
+struct aof_keeper {
+    void *owner;
+    const int64_t *seconds;             /* the option, which may be 0 within a CONFIG SET */
+    void (*before_record)(void *owner); /* for each record outside a transaction; it may journal a stamp */
+    int64_t (*end_files)(void *owner);  /* they are replaced from memory; returns their last moment */
+};
+#define AOF_KEEPER_ERROR "history needs appendonly yes and aof-disable-auto-gc no"
+
 struct aof {
     struct aof_conf conf;
     struct aof_parts parts;
@@ -94,7 +104,9 @@ struct aof {
     struct aof_preload *preload;   /* preload-file is being loaded or installed */
     struct aof_backup *backup;     /* from BACKUP START until it is cleaned up */
     struct aof_rewrite *rewrite;
-    struct aof_history *history; /* files of history are being deleted */
+    struct aof_history *history;     /* files of history are being deleted */
+    const struct aof_keeper *keeper; /* borrowed; NULL: no earlier file is kept */
+    uint64_t deletions;              /* counts the jobs of `history` that have ended */
     struct journal journal;
     struct aof_watch watch;
     struct journal_events events;
@@ -116,7 +128,9 @@ struct aof {
     bool published; /* the manifest on disk, with what the journal says is safe, is all there is in memory */
     bool walking;   /* the walk under way is the rewrite's */
     bool gc_wanted; /* history is to be deleted */
-    bool on_wanted; /* appendonly is yes, and waits for what was begun before to end */
+    bool manifest_differs;    /* the keeper has changed it, and it is not stored yet */
+    bool deletes_at_once;     /* the files that the keeper has released go even during a rewrite */
+    bool on_wanted;           /* appendonly is yes, and waits for what was begun before to end */
     bool rewrite_wanted;      /* as soon as nothing is in its way */
     int64_t rewrite_retry_us; /* not before that */
     int64_t rewrite_failed_us;
@@ -137,6 +151,11 @@ void aof_deinit(struct aof *a);
 /* Other servers may write the files from now on: this one ends. */
 void aof_let_go(struct aof *a);
 void aof_update_lock_holder(struct aof *a); /* after persist_set_port */
+
+void aof_set_keeper(struct aof *a, const struct aof_keeper *keeper);
+/* Whether the keeper may release kept files, or set `since_s`, in a->manifest now. */
+bool aof_manifest_may_change(const struct aof *a);
+void aof_manifest_changed(struct aof *a); /* afterwards */
 
 /* CONFIG SET dir: the files are found there from now on. */
 bool aof_follow_dir(struct aof *a, struct conf_error *err);

@@ -26,10 +26,12 @@ static int link_to(struct io *io, const char *real, const char *path) {
 
 static const char *name_at(const struct aof_manifest *m, int i) {
     if (i == 0) return m->base.name;
-    return i <= m->incr_count ? m->incrs[i - 1].name : m->history[i - 1 - m->incr_count].name;
+    if (i <= m->incr_count) return m->incrs[i - 1].name;
+    i -= 1 + m->incr_count;
+    return i < m->history_count ? m->history[i].name : m->kept[i - m->history_count].name;
 }
 static int name_count(const struct aof_manifest *m) {
-    return 1 + m->incr_count + m->history_count;
+    return 1 + m->incr_count + m->history_count + m->kept_count;
 }
 
 /* Creates a symlink in `to` for each file of the manifest. */

@@ -1,46 +1,90 @@
-/* Deletes the files of history that a rewrite left because of aof-disable-auto-gc, once that is no more. The
- * manifest names them until they are gone; no rewrite begins meanwhile. */
+/* Deletes the files that the manifest has marked for it, outside a rewrite: those that aof-disable-auto-gc
+ * had left, and those that `history` has given up. It also notices kept files that have been lost.
+ *
+ * While a rewrite runs, or the files do not make up the data, it only deletes. Otherwise it also stores the
+ * manifest, and no rewrite begins meanwhile. */
 #include "common/base/mem.h"
 #include "server/persist/aof/aof_int.h"
+#include <errno.h>
 
 struct aof_history {
     struct io_job job;
     struct aof *aof;
     struct aof_manifest next;
+    bool may_store, must_store;
     int error;
 };
 
+static bool is_whole(const struct aof_place *place, const struct aof_file *file) {
+    struct io_file_id found;
+    char *path = aof_path(place->folder, file->name);
+    int error = io_disk_identify(place->io, path, &found);
+    mem_free(path);
+    return error == 0 ? found.size >= file->bytes : error != -ENOENT;
+}
+
+static void release_incomplete(struct aof_history *h) {
+    for (int i = 0, base = 0; i < h->next.kept_count;) {
+        const struct aof_file *file = &h->next.kept[i];
+        if (file->since_s) base = i;
+        if (is_whole(&h->aof->place, file)) {
+            i++;
+            continue;
+        }
+        log_warning(h->aof->parts.log, "%s is missing or too short, so the history lacks its moments",
+                    file->name);
+        aof_manifest_release_kept(&h->next, base);
+        i = base;
+    }
+}
+
 static void work(struct io_job *job) {
     struct aof_history *h = LIST_OWNER(job, struct aof_history, job);
+    if (h->may_store) release_incomplete(h);
     aof_history_delete(&h->aof->place, &h->next);
+    h->must_store |= h->next.history_count > 0;
     aof_manifest_forget_history(&h->next);
-    h->error = aof_manifest_store(&h->aof->place, &h->next);
+    if (h->may_store && h->must_store) h->error = aof_manifest_store(&h->aof->place, &h->next);
 }
 
 static void done(struct io_job *job) {
     struct aof_history *h = LIST_OWNER(job, struct aof_history, job);
     struct aof *a = h->aof;
     a->history = NULL;
-    if (h->error < 0) {
+    a->deletions++;
+    if (h->error < 0)
         log_warning(a->parts.log, "Error forgetting old append only files: %s", strerror(-h->error));
-        aof_manifest_deinit(&h->next);
-    } else {
+    if (h->error == 0 && h->may_store) {
         aof_manifest_take(a, &h->next);
+        a->manifest_differs = false;
     }
-    if (a->state == AOF_OFF && !a->on_wanted) aof_let_go(a);
+    aof_manifest_deinit(&h->next);
+    if (a->state == AOF_OFF && !a->on_wanted && !a->rewrite) aof_let_go(a);
     mem_free_sized(h, sizeof(*h));
 }
 
+bool aof_manifest_may_change(const struct aof *a) {
+    return !a->history && !aof_rewrite_stores_manifest(a) && (a->state == AOF_ON || a->state == AOF_OFF);
+}
+
+void aof_manifest_changed(struct aof *a) {
+    a->gc_wanted = a->manifest_differs = a->deletes_at_once = true;
+}
+
 void aof_history_turn(struct aof *a) {
-    bool stored = a->state == AOF_OFF || (a->state == AOF_ON && a->published);
-    if (a->history || a->rewrite || !stored) return;
-    a->gc_wanted = false;
+    bool may_store = !a->rewrite && (a->state == AOF_OFF || (a->state == AOF_ON && a->published));
+    if (a->history || !(may_store || a->deletes_at_once)) return;
+    a->gc_wanted = !may_store;
+    a->deletes_at_once = false;
     struct buf why = {0};
-    bool ours = a->manifest.history_count && aof_lock(a, &why);
+    bool has_work = a->manifest.history_count || a->manifest.kept_count || a->manifest_differs;
+    bool ours = has_work && aof_lock(a, &why);
     buf_deinit(&why);
     if (!ours) return;
     struct aof_history *h = a->history = mem_zalloc(sizeof(*h));
     h->aof = a;
+    h->may_store = may_store;
+    h->must_store = a->manifest_differs;
     aof_manifest_copy(&h->next, &a->manifest);
     io_job_submit(a->parts.io, &h->job, IO_LANE_DISK, work, done);
 }

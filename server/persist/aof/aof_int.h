@@ -57,6 +57,7 @@ bool aof_rewrite_is_aborted(
     const struct aof *a); /* the one under way: it is cleaned up, another may be asked for */
 /* There is one under way that makes an increment, too. */
 bool aof_rewrite_has_increment(const struct aof *a);
+bool aof_rewrite_stores_manifest(const struct aof *a);  /* a copy of it is with a helper */
 void aof_rewrite_remove_leftovers(const struct aof *a); /* at the start, with the lock */
 void aof_rewrite_sealed(struct aof *a);
 void aof_rewrite_rotated(struct aof *a);

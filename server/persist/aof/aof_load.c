@@ -420,6 +420,7 @@ static void command_failed(const struct call *call) {
         l->aof->stats.damaged_bytes += (uint64_t)(l->reader.at - l->reader.item_at);
         l->aof->rewrite_wanted = l->aof->strange = l->incomplete = true;
     }
+    l->aof->stats.failed_commands++;
     if (l->errors++ < ERRORS_LOGGED || l->errors % 1000 == 0)
         log_warning(log_of(l),
                     "The command '%s' at offset %lld of the append only file %s failed, and is lost: %s",

@@ -23,6 +23,7 @@ void aof_manifest_deinit(struct aof_manifest *m) {
     file_free(&m->base);
     list_free(m->incrs, m->incr_count);
     list_free(m->history, m->history_count);
+    list_free(m->kept, m->kept_count);
     *m = (struct aof_manifest){0};
 }
 
@@ -36,14 +37,24 @@ static void list_add_first(struct aof_file **list, int *count, struct aof_file f
 
 static void list_add(struct aof_file **list, int *count, const char *name, int64_t seq) {
     *list = mem_realloc(*list, (size_t)(*count + 1) * sizeof(**list));
-    (*list)[(*count)++] = (struct aof_file){mem_strdup(name), seq};
+    (*list)[(*count)++] = (struct aof_file){.name = mem_strdup(name), .seq = seq};
+}
+
+static void list_add_copy(struct aof_file **list, int *count, struct aof_file f) {
+    list_add(list, count, f.name, f.seq);
+    f.name = (*list)[*count - 1].name;
+    (*list)[*count - 1] = f;
 }
 
 void aof_manifest_copy(struct aof_manifest *to, const struct aof_manifest *from) {
-    *to = (struct aof_manifest){.base_seq = from->base_seq, .incr_seq = from->incr_seq};
-    if (from->base.name) to->base = (struct aof_file){mem_strdup(from->base.name), from->base.seq};
+    *to = (struct aof_manifest){
+        .base_seq = from->base_seq, .incr_seq = from->incr_seq, .since_s = from->since_s};
+    if (from->base.name)
+        to->base = (struct aof_file){.name = mem_strdup(from->base.name), .seq = from->base.seq};
     for (int i = 0; i < from->incr_count; i++)
-        list_add(&to->incrs, &to->incr_count, from->incrs[i].name, from->incrs[i].seq);
+        list_add_copy(&to->incrs, &to->incr_count, from->incrs[i]);
+    for (int i = 0; i < from->kept_count; i++)
+        list_add_copy(&to->kept, &to->kept_count, from->kept[i]);
     for (int i = 0; i < from->history_count; i++)
         list_add(&to->history, &to->history_count, from->history[i].name, from->history[i].seq);
 }
@@ -56,7 +67,7 @@ static const char *take_file(struct aof_manifest *m, const char *name, int64_t s
     switch (type) {
     case 'b':
         if (m->base.name) return "Found duplicate base file information";
-        m->base = (struct aof_file){mem_strdup(name), seq};
+        m->base = (struct aof_file){.name = mem_strdup(name), .seq = seq};
         m->base_seq = seq;
         return NULL;
     case 'h': list_add(&m->history, &m->history_count, name, seq); return NULL;
@@ -67,6 +78,29 @@ static const char *take_file(struct aof_manifest *m, const char *name, int64_t s
         return NULL;
     default: return "Unknown AOF file type";
     }
+}
+
+/* The number behind this key, or -1. */
+static int64_t number_of(const struct conf_line *words, const char *key) {
+    int64_t number = -1;
+    for (int i = 0; i < words->count; i += 2)
+        if (slice_is(words->word[i], key))
+            num_parse_int64(words->word[i + 1].ptr, words->word[i + 1].len, &number);
+    return number < 0 || number > SEQ_MAX / 2 ? -1 : number;
+}
+
+/* Returns false if it is an ordinary line. */
+static bool take_kept(struct aof_manifest *m, const struct conf_line *words, const char *name, int64_t seq) {
+    struct aof_file f = {(char *)name, seq, number_of(words, "bytes"), number_of(words, "since"),
+                         number_of(words, "until")};
+    bool has_base = f.since_s > 0 || (f.since_s == 0 && m->kept_count > 0);
+    if (number_of(words, "live") > 0)
+        m->since_s = number_of(words, "live");
+    else if (f.bytes >= 0 && f.until_s >= 0 && has_base)
+        list_add_copy(&m->kept, &m->kept_count, f);
+    else
+        return false;
+    return true;
 }
 
 static const char *take_words(struct aof_manifest *m, const struct conf_line *words) {
@@ -86,7 +120,7 @@ static const char *take_words(struct aof_manifest *m, const struct conf_line *wo
         }
     }
     if (name == NULL || *name == 0 || seq <= 0 || seq > SEQ_MAX || type == 0) return INVALID;
-    return take_file(m, name, seq, type);
+    return type == 'h' && take_kept(m, words, name, seq) ? NULL : take_file(m, name, seq, type);
 }
 
 static const char *take_line(struct aof_manifest *m, struct slice line) {
@@ -129,10 +163,20 @@ static void print_file(struct buf *out, const struct aof_file *f, char type) {
     buf_printf(out, " seq %lld type %c\n", (long long)f->seq, type);
 }
 
+static void print_kept(struct buf *out, const struct aof_file *f) {
+    print_file(out, f, 'h');
+    out->len--;
+    buf_printf(out, " bytes %lld since %lld until %lld\n", (long long)f->bytes, (long long)f->since_s,
+               (long long)f->until_s);
+}
+
 void aof_manifest_print(const struct aof_manifest *m, struct buf *out) {
     if (m->base.name) print_file(out, &m->base, 'b');
     for (int i = 0; i < m->history_count; i++)
         print_file(out, &m->history[i], 'h');
+    for (int i = 0; i < m->kept_count; i++)
+        print_kept(out, &m->kept[i]);
+    if (m->since_s) buf_printf(out, "file history-marker seq 1 type h live %lld\n", (long long)m->since_s);
     for (int i = 0; i < m->incr_count; i++)
         print_file(out, &m->incrs[i], 'i');
 }
@@ -154,6 +198,8 @@ static bool is_history(const struct aof_manifest *m, const char *name) {
 static bool is_taken(const struct aof_manifest *m, const char *name) {
     for (int i = 0; i < m->incr_count; i++)
         if (strcmp(m->incrs[i].name, name) == 0) return true;
+    for (int i = 0; i < m->kept_count; i++)
+        if (strcmp(m->kept[i].name, name) == 0) return true;
     return is_history(m, name) || (m->base.name && strcmp(m->base.name, name) == 0);
 }
 
@@ -204,7 +250,7 @@ void aof_manifest_drop_files(struct aof_manifest *m, int keep) {
 void aof_manifest_set_base(struct aof_manifest *m, const char *name, int64_t seq) {
     char *kept = mem_strdup(name);
     file_free(&m->base);
-    m->base = (struct aof_file){kept, seq};
+    m->base = (struct aof_file){.name = kept, .seq = seq};
     m->base_seq = seq;
 }
 
@@ -224,12 +270,13 @@ void aof_manifest_give_up_last(struct aof_manifest *m) {
 void aof_manifest_give_up(struct aof_manifest *m, const struct aof_manifest *next) {
     const struct aof_file *incr = next->incr_count ? &next->incrs[next->incr_count - 1] : NULL;
     if (incr && next->incr_seq > m->incr_seq) {
-        list_add_first(&m->history, &m->history_count, (struct aof_file){mem_strdup(incr->name), incr->seq});
+        list_add_first(&m->history, &m->history_count,
+                       (struct aof_file){.name = mem_strdup(incr->name), .seq = incr->seq});
         m->incr_seq = next->incr_seq;
     }
     if (next->base.name && next->base_seq > m->base_seq) {
         list_add_first(&m->history, &m->history_count,
-                       (struct aof_file){mem_strdup(next->base.name), next->base.seq});
+                       (struct aof_file){.name = mem_strdup(next->base.name), .seq = next->base.seq});
         m->base_seq = next->base_seq;
     }
 }
@@ -238,4 +285,64 @@ void aof_manifest_forget_history(struct aof_manifest *m) {
     list_free(m->history, m->history_count);
     m->history = NULL;
     m->history_count = 0;
+}
+
+/* --- kept files --- */
+
+void aof_manifest_keep(struct aof_manifest *m, int keep) {
+    int gone = m->incr_count - keep;
+    m->base.since_s = m->since_s;
+    list_add_copy(&m->kept, &m->kept_count, m->base);
+    file_free(&m->base);
+    for (int i = 0; i < gone; i++) {
+        list_add_copy(&m->kept, &m->kept_count, m->incrs[i]);
+        file_free(&m->incrs[i]);
+    }
+    if (keep) memmove(m->incrs, m->incrs + gone, (size_t)keep * sizeof(*m->incrs));
+    m->incr_count = keep;
+}
+
+int aof_manifest_next_kept(const struct aof_manifest *m, int base) {
+    int next = base + 1;
+    while (next < m->kept_count && m->kept[next].since_s == 0)
+        next++;
+    return next;
+}
+
+int64_t aof_manifest_kept_end(const struct aof_manifest *m, int base) {
+    int next = aof_manifest_next_kept(m, base);
+    if (m->kept[base].until_s) return m->kept[base].until_s;
+    return next < m->kept_count ? m->kept[next].since_s : m->since_s;
+}
+
+void aof_manifest_end_kept(struct aof_manifest *m, int64_t until_s) {
+    if (until_s == 0) until_s = 1; /* 0 would mean that the next base continues them */
+    for (int base = 0; base < m->kept_count; base = aof_manifest_next_kept(m, base)) {
+        bool is_open = aof_manifest_next_kept(m, base) == m->kept_count && m->kept[base].until_s == 0;
+        if (is_open || aof_manifest_kept_end(m, base) > until_s) m->kept[base].until_s = until_s;
+    }
+}
+
+void aof_manifest_release_kept(struct aof_manifest *m, int base) {
+    int next = aof_manifest_next_kept(m, base), former = base - 1;
+    while (former > 0 && m->kept[former].since_s == 0)
+        former--;
+    if (former >= 0) m->kept[former].until_s = aof_manifest_kept_end(m, former);
+    for (int i = base; i < next; i++)
+        list_add_first(&m->history, &m->history_count, m->kept[i]);
+    memmove(m->kept + base, m->kept + next, (size_t)(m->kept_count - next) * sizeof(*m->kept));
+    m->kept_count -= next - base;
+}
+
+void aof_manifest_release_all(struct aof_manifest *m) {
+    while (m->kept_count)
+        aof_manifest_release_kept(m, 0);
+    m->since_s = 0;
+}
+
+uint64_t aof_manifest_kept_bytes(const struct aof_manifest *m) {
+    uint64_t bytes = 0;
+    for (int i = 0; i < m->kept_count; i++)
+        bytes += (uint64_t)m->kept[i].bytes;
+    return bytes;
 }

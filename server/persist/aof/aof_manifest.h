@@ -4,6 +4,13 @@
  *      file appendonly.aof.1.incr.aof seq 1 type h        history: no longer needed, to be deleted
  *      file appendonly.aof.2.incr.aof seq 2 type i
  *
+ * The option `history` keeps earlier bases, each with its increments. They have the type h and further pairs,
+ * so a server without that feature deletes them. It then also drops the line with `live`, which names no
+ * file, and so leaves a sign that its writes have no stamps.
+ *
+ *      file appendonly.aof.1.base.rdb seq 1 type h bytes 88 since 1700000000 until 0
+ *      file history-marker seq 1 type h live 1700000600
+ *
  * Names with blanks or unprintable bytes stand in quotes. Unknown pairs of key and value are passed over.
  * Changes are made to a copy, which takes the place of the old one once it is durable. */
 #ifndef TORC_PERSIST_AOF_MANIFEST_H
@@ -15,13 +22,17 @@
 struct aof_file {
     char *name; /* owned */
     int64_t seq;
+    int64_t bytes;   /* of a kept file, and of an increment that is no longer written */
+    int64_t since_s; /* of a kept base: the highest stamp in it. 0 for any other file */
+    int64_t until_s; /* of a kept base: its last moment if the next base does not continue it, or else 0 */
 };
 
 /* Zero-initialised is empty and valid. */
 struct aof_manifest {
-    struct aof_file base; /* name NULL: none */
-    struct aof_file *incrs, *history;
-    int incr_count, history_count;
+    struct aof_file base;                    /* name NULL: none */
+    struct aof_file *incrs, *history, *kept; /* the last: oldest first */
+    int incr_count, history_count, kept_count;
+    int64_t since_s;            /* as in struct aof_file, for `base`; 0: it serves no history */
     int64_t base_seq, incr_seq; /* the last that were given out */
 };
 
@@ -56,6 +67,17 @@ void aof_manifest_give_up(struct aof_manifest *m, const struct aof_manifest *nex
 /* The last increment is history: no manifest on the disk leads to it. */
 void aof_manifest_give_up_last(struct aof_manifest *m);
 void aof_manifest_forget_history(struct aof_manifest *m);
+
+/* The base and all increments but the last `keep` become kept files. */
+void aof_manifest_keep(struct aof_manifest *m, int keep);
+/* What comes next does not continue the kept files, and they serve no moment after `until_s`. */
+void aof_manifest_end_kept(struct aof_manifest *m, int64_t until_s);
+/* `base` is the index of a kept base. */
+int aof_manifest_next_kept(const struct aof_manifest *m, int base); /* the next base's index, or kept_count */
+int64_t aof_manifest_kept_end(const struct aof_manifest *m, int base); /* its last moment */
+void aof_manifest_release_kept(struct aof_manifest *m, int base);      /* it and its increments are deleted */
+void aof_manifest_release_all(struct aof_manifest *m);                 /* and `base` serves no history */
+uint64_t aof_manifest_kept_bytes(const struct aof_manifest *m);
 
 static inline const char *aof_manifest_last(const struct aof_manifest *m) {
     return m->incr_count ? m->incrs[m->incr_count - 1].name : m->base.name;

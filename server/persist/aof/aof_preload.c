@@ -108,6 +108,7 @@ static const char *read_source(struct aof_preload *p, const char *option) {
         reason = aof_manifest_load(&p->source, &p->manifest);
     else
         aof_manifest_set_base(&p->manifest, p->source.manifest, 1);
+    aof_manifest_release_all(&p->manifest);
     aof_manifest_forget_history(&p->manifest);
     if (reason || p->manifest.base.name == NULL)
         return reason || p->manifest.incr_count ? reason : "it names no file";
@@ -214,6 +215,8 @@ static void install_work(struct io_job *job) {
     each_file(p, &p->manifest, copy_in);
     move_away(p, own->manifest);
     each_file(p, &p->aof->manifest, move_away);
+    for (int i = 0; i < p->aof->manifest.kept_count; i++)
+        move_away(p, p->aof->manifest.kept[i].name);
     each_file(p, &p->manifest, rename_copy);
     move_snapshot_away(p);
     const char *increment = aof_manifest_new_incr(&p->manifest, own->prefix);

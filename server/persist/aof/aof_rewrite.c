@@ -27,6 +27,7 @@
 #include "server/persist/snapshot/snapshot.h"
 #include <errno.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #define RETRY_US   1000000
@@ -53,7 +54,9 @@ struct aof_rewrite {
     struct io_job install_job;
     char temp[TEMP_BYTES];
     unsigned base_levels;
-    int64_t size; /* of the base, once it is in its place */
+    int64_t since_s;    /* see struct aof_manifest */
+    bool measures_kept; /* the size of the last kept increment is not known */
+    int64_t size;       /* of the base, once it is in its place */
 };
 
 static void end_if_possible(struct aof_rewrite *w);
@@ -127,6 +130,7 @@ static void rotate_done(struct io_job *job) {
     } else {
         aof_manifest_take(a, &w->next);
         if (!w->anew) a->older_bytes += a->journal.size;
+        if (!w->anew) a->manifest.incrs[a->manifest.incr_count - 2].bytes = a->journal.size;
         aof_replace_file(a, w->increment_fd);
         aof_open_journal(a, 0);
         w->increment_ready = true;
@@ -163,6 +167,10 @@ static void install_work(struct io_job *job) {
     struct aof_rewrite *w = LIST_OWNER(job, struct aof_rewrite, install_job);
     const struct aof_place *p = &w->aof->place;
     w->size = size_of(p, w->temp);
+    if (w->measures_kept) { /* no later file continues it, so a wrong size only ends its moments early */
+        struct aof_file *last = &w->next.kept[w->next.kept_count - 1];
+        last->bytes = MAX(size_of(p, last->name), 0);
+    }
     char *from = aof_path(p->folder, w->temp), *to = aof_path(p->folder, w->next.base.name);
     w->error = w->size < 0 ? (int)w->size : io_disk_rename(p->io, from, to);
     if (w->error == 0) w->error = io_disk_sync_dir(p->io, p->root); /* the folder may be new */
@@ -251,9 +259,28 @@ static void install_done(struct io_job *job) {
     done(w);
 }
 
+/* A base without stamps is older than the history, and so serves all of it. */
+static void keep_files(struct aof_rewrite *w) {
+    const struct aof *a = w->aof;
+    struct aof_manifest *m = &w->next;
+    bool keeps = m->since_s && w->since_s && m->base.name && !a->strange;
+    w->measures_kept = keeps && (w->anew || w->beside);
+    m->base.bytes = a->stats.base_size;
+    if (keeps) aof_manifest_keep(m, w->has_increment && !w->beside);
+    if (w->anew || w->beside || !keeps) {
+        int64_t until_s = a->keeper->end_files(a->keeper->owner);
+        aof_manifest_end_kept(m, keeps ? until_s : MIN(until_s, m->since_s));
+    }
+    if (w->since_s || w->anew) m->since_s = w->since_s;
+}
+
 static void install(struct aof_rewrite *w) {
     struct aof *a = w->aof;
     aof_manifest_copy(&w->next, &a->manifest);
+    if (a->keeper)
+        keep_files(w);
+    else
+        aof_manifest_release_all(&w->next);
     if (a->strange) aof_manifest_drop_files(&w->next, w->has_increment && !w->beside);
     aof_manifest_new_base(&w->next, a->place.prefix, w->rdb);
     aof_manifest_retire_incrs(&w->next, w->has_increment && !w->beside ? 1 : 0);
@@ -342,6 +369,9 @@ static void begin_walk(struct aof_rewrite *w) {
     w->aof->levels |= ks->levels_since_rewrite;
     ks->levels_since_rewrite = 0;
     w->rdb = w->aof->conf.use_rdb_preamble;
+    w->since_s = w->anew || w->aof->manifest.since_s ? ks->history.latest_s : 0;
+    if (w->anew && w->since_s)
+        w->since_s = MAX(w->since_s, ks->now_ms / 1000); /* it had other data until now */
     w->aof->walking = true;
     save_points_forget_writes(w->aof->parts.persist);
     if (w->rdb)
@@ -455,6 +485,10 @@ bool aof_rewrite_is_aborted(const struct aof *a) {
 
 bool aof_rewrite_has_increment(const struct aof *a) {
     return a->rewrite && a->rewrite->has_increment;
+}
+
+bool aof_rewrite_stores_manifest(const struct aof *a) {
+    return a->rewrite && (a->rewrite->rotating || a->rewrite->installing);
 }
 
 unsigned aof_feature_level(const struct aof *a) {

@@ -239,6 +239,7 @@ static void adopt_snapshot(struct aof *a) {
     must(a->adoption == NULL && a->load == NULL);
     struct aof_adoption *adoption = a->adoption = mem_zalloc(sizeof(*adoption));
     bool later = manifest_has_files(a);
+    aof_manifest_release_all(&a->manifest); /* nothing proves that the snapshot continues them */
     aof_manifest_new_base(&a->manifest, a->place.prefix, true);
     aof_manifest_retire_incrs(&a->manifest, 0);
     adoption->aof = a;

@@ -78,6 +78,7 @@ struct space_probe {
     struct space data, values; /* id 0: not measured */
     const char *listed;        /* the folder */
     uint64_t temporary_bytes;
+    uint64_t kept_bytes, deletions; /* of the append-only file */
 };
 
 static bool is_own_temporary(const char *name) {
@@ -134,7 +135,7 @@ static void run_probe(struct io_job *job) {
     count_files(p, p->aof_folder);
     measure_file_system(job->io, p->folder, &p->data);
     measure_file_system(job->io, p->values_folder, &p->values);
-    p->data.peak = MAX(p->data.peak, p->data.files + p->data.next_file);
+    p->data.peak = MAX(p->data.peak, bytes_above(p->data.files, p->kept_bytes) + p->data.next_file);
     p->data.files += p->temporary_bytes;
     p->data.next_file = bytes_above(p->data.next_file, p->temporary_bytes);
 }
@@ -166,6 +167,16 @@ static void warn_of_values(struct space_watch *w, const struct space_probe *p) {
                 p->values.id == p->data.id ? " beside the data files" : "");
 }
 
+/* The files that `history` keeps are no part of the peak, because they give way. A deletion during the probe
+ * would count twice. */
+static uint64_t find_kept_excess(const struct space_watch *w, const struct space_probe *p) {
+    const struct aof *a = w->aof;
+    if (p->data.id == 0 || p->kept_bytes == 0 || a->history || a->deletions != p->deletions) return 0;
+    struct space with_kept = w->found[0];
+    with_kept.peak = bytes_sum(with_kept.peak, bytes_sum(p->kept_bytes, with_kept.values));
+    return space_missing_for_files(&with_kept);
+}
+
 static void on_probed(struct io_job *job) {
     struct space_probe *p = LIST_OWNER(job, struct space_probe, job);
     struct space_watch *w = p->watch;
@@ -175,6 +186,7 @@ static void on_probed(struct io_job *job) {
         space_add(&w->found[0], &p->values);
     else if (p->values.id)
         w->found[w->found_count++] = p->values;
+    w->kept_excess_bytes = find_kept_excess(w, p);
     warn_of_files(w, p);
     warn_of_values(w, p);
     mem_free(p->folder);
@@ -194,6 +206,8 @@ static void ask_for_data(const struct space_watch *w, const struct space_options
     if (o->saves) p->snapshot_name = mem_strdup(a->parts.persist->conf.dbfilename);
     if (o->appends) p->aof_folder = mem_strdup(a->place.folder);
     if (o->appends) p->aof_prefix = mem_strdup(a->place.prefix);
+    p->kept_bytes = aof_manifest_kept_bytes(&a->manifest);
+    p->deletions = a->deletions;
     p->data.next_file = next_file_bytes(w);
     p->data.peak = space_peak(o, p->data.next_file, (uint64_t)a->stats.rewrite_base_size);
 }

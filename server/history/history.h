@@ -1,0 +1,52 @@
+/* The option `history`: stamps the journal, and decides how long the earlier files of the append-only file
+ * stay. commands.c gives those files to torc-ctl. */
+#ifndef TORC_HISTORY_HISTORY_H
+#define TORC_HISTORY_HISTORY_H
+
+#include "common/acl/texts.h"
+#include "server/coordination/migration/layout_log.h"
+#include "server/history/timelines.h"
+#include "server/persist/aof/aof.h"
+#include "server/persist/space/space_watch.h"
+
+struct history_window {
+    int64_t seconds; /* the option; 0: history is off */
+
+    /* borrowed */
+    struct aof *aof;
+    struct guard *guard;
+    struct layout_log *layout;
+    struct space_watch *space;
+    bool *comes_into_use;
+
+    struct aof_keeper keeper;
+    struct timelines timelines;
+    struct timeline_list
+        filed; /* the timelines of the data in the files, which a full sync does not replace */
+    uint64_t filed_changes;
+    int64_t seen_reset_s;
+    bool was_off; /* within this turn */
+    /* The files have a stamp with `written_floor_s`, and one with the next floor once they reach the
+     * position. */
+    int64_t written_floor_s, next_floor_s;
+    uint64_t next_position;
+    int64_t verifies_us; /* when it next checks that the kept files are there */
+    int64_t warned_lead_s;
+
+    struct texts homes; /* of TRANSFER REBUILT */
+    unsigned reads;     /* that are with a helper thread */
+};
+
+/* Set the borrowed members first. False: logged, the server cannot start. */
+bool history_window_start(struct history_window *h, const struct repl_stream *stream);
+void history_window_deinit(struct history_window *h); /* waits for the reads */
+
+/* Lets a primary prove that its files have all records up to now. */
+void history_window_raise_floor(struct history_window *h);
+void history_window_write_info(struct buf *out, void *window);
+
+extern const struct command_binding history_bindings[]; /* module: the struct history_window */
+extern const struct state_kind history_homes_state;     /* its owner is the same */
+extern const struct module history_module;
+
+#endif
