@@ -1,6 +1,8 @@
-/* Whether fewer shards or machines put data at risk: it would not fit, or its copies would be in fewer
- * places. The sizes are estimates. A slot move and a handover each check the real size before they act. */
+/* Whether fewer shards or machines put data at risk: it would not fit, its copies would be in fewer places,
+ * or its history would end. The sizes are estimates. A slot move and a handover each check the real size
+ * before they act. */
 #include "ctl/apply/removals.h"
+#include "common/backup/history_reach.h"
 #include "common/base/mem.h"
 #include "common/memory/fits.h"
 #include "ctl/apply/outcome.h"
@@ -112,6 +114,10 @@ static bool are_fewer_shards_risky(struct apply *a) {
     const struct layout *l = &a->layout;
     struct memory_facts staying = {0}, leaving = {0};
     uint64_t largest_room_bytes = 0;
+    if (span_seconds(deployment_option(a->d, PROCESS_SERVER, "history"))) {
+        plan_note(&a->notices, HISTORY_REMOVAL_TEXT);
+        return true;
+    }
     for (unsigned i = 0; i < l->group_count; i++) {
         bool leaves = l->groups[i].state == LAYOUT_LEAVES;
         if (leaves && recorded(a, i) == NULL) continue;

@@ -10,6 +10,7 @@
 #include "ctl/backup/take.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
+#include "ctl/backup/rebuild.h"
 #include "ctl/backup/restorable.h"
 #include "ctl/backup/sets.h"
 #include "ctl/core/progress.h"
@@ -228,17 +229,29 @@ static void name_foreign_keys(const struct ctl *c, uint64_t count) {
 
 /* --- the attempts --- */
 
+static bool save_present(struct attempt *a, struct key_counts *counts) {
+    if (!sync_links_open(&a->links, &a->shards, false, &(struct key_sink){0}) || !save_data(a)) return false;
+    *counts = sync_links_counts(a->links, a->shards.count);
+    return true;
+}
+
 static bool save(struct attempt *a, const struct settings_text *users, const struct settings_text *options) {
-    bool ok = backup_folder_begin(a->folder) &&
-              sync_links_open(&a->links, &a->shards, false, &(struct key_sink){0}) && save_data(a) &&
-              save_text(a, BACKUP_USERS, users) && save_text(a, BACKUP_OPTIONS, options) &&
-              backup_folder_commit(a->folder, a->created_s);
+    struct key_counts counts = {0};
+    int64_t as_of_s = a->backup->as_of_s;
+    a->created_s = (uint64_t)as_of_s;
+    bool ok =
+        backup_folder_begin(a->folder) &&
+        (as_of_s ? rebuild_shards(&a->shards, as_of_s, a->folder, &counts.keys) : save_present(a, &counts)) &&
+        save_text(a, BACKUP_USERS, users) && save_text(a, BACKUP_OPTIONS, options) &&
+        backup_folder_commit(a->folder, a->created_s);
     if (ok) {
-        struct key_counts counts = sync_links_counts(a->links, a->shards.count);
         a->backup->keys = counts.keys;
         a->backup->has_users = users->lines.len > 0;
         a->backup->has_options = options->lines.len > 0;
-        restorable_warn(&a->shards);
+        if (as_of_s)
+            ctl_say(a->ctl, "The backup has today's users and options.\n");
+        else
+            restorable_warn(&a->shards);
         name_omissions(a, users, options);
         name_foreign_keys(a->ctl, counts.foreign);
     }
@@ -249,6 +262,7 @@ static bool save(struct attempt *a, const struct settings_text *users, const str
 static bool show_plan(struct attempt *a, const struct settings_text *users,
                       const struct settings_text *options) {
     char keys[PROGRESS_TEXT_MAX];
+    if (a->backup->as_of_s) return rebuild_show_plan(&a->shards, a->backup->as_of_s) && !ctl_confirm(a->ctl);
     ctl_say(a->ctl, "About %s would be saved to %s, from:\n",
             progress_amount(PROGRESS_KEYS, shards_key_count(&a->shards), keys), a->folder->path);
     for (unsigned i = 0; i < a->shards.count; i++)
@@ -262,7 +276,7 @@ static bool attempt(struct attempt *a) {
     struct settings_text users = {0}, options = {0};
     bool ok =
         shards_open(&a->shards, c, &(struct shards_spec){.server = c->server, .group = a->backup->group}) &&
-        operation_lock(&a->shards, OPERATION_BACKUP) &&
+        (a->backup->as_of_s || operation_lock(&a->shards, OPERATION_BACKUP)) &&
         (!a->backup->names_other_groups || backup_sets_read(&a->sets, c)) &&
         fetch_text(a, settings_fetch_users, &users) && fetch_text(a, settings_fetch_options, &options) &&
         (c->dry_run ? show_plan(a, &users, &options) : save(a, &users, &options));

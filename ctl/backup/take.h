@@ -8,6 +8,7 @@ struct backup {
     const char *path;        /* borrowed; a new or empty folder */
     char *group;             /* borrowed; a group without slots, or NULL */
     bool names_other_groups; /* the operator has asked for the whole deployment */
+    int64_t as_of_s;         /* a past moment, which the history must have; 0: now */
 
     /* The outcome: */
     uint64_t keys;

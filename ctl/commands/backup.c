@@ -1,6 +1,9 @@
 /* `torc-ctl backup`: reads the options, and takes one backup or runs the schedule (ctl/backup). */
+#include "common/backup/moments.h"
 #include "common/backup/report.h"
 #include "common/base/num.h"
+#include "ctl/backup/deletions.h"
+#include "ctl/backup/moment_text.h"
 #include "ctl/backup/schedule.h"
 #include "ctl/backup/take.h"
 #include "ctl/commands/commands.h"
@@ -21,17 +24,10 @@ static bool refuse(const char *option, const char *why) {
 
 /* Each of the parsers leaves its result alone if `text` is NULL. */
 static bool parse_duration(const char *option, const char *text, int64_t *seconds) {
-    static const char units[] = "smhd";
-    static const int64_t unit_s[] = {1, 60, 3600, 86400};
     if (text == NULL) return true;
-    size_t len = strlen(text);
-    const char *unit = len ? strchr(units, text[len - 1]) : NULL;
-    int64_t number, factor = unit ? unit_s[unit - units] : 1;
-    if (!num_parse_int64(text, len - (unit != NULL), &number) || number < 1 ||
-        number > BACKUP_INTERVAL_MAX_S / factor)
-        return refuse(option, "give a time such as 90s, 15m, 6h or 1d, of at most a year");
-    *seconds = number * factor;
-    return true;
+    bool is_read = num_parse_int64(text, strlen(text), seconds) || span_parse(slice_of(text), seconds);
+    return (is_read && *seconds >= 1 && *seconds <= BACKUP_INTERVAL_MAX_S) ||
+           refuse(option, "give a time such as 90s, 15m, 6h or 1d, of at most a year");
 }
 
 static bool parse_time_of_day(const char *text, int64_t *seconds) {
@@ -64,8 +60,22 @@ static int unschedule(struct ctl *c) {
     return 0;
 }
 
-static int take_one(struct ctl *c, const char *folder) {
+static bool parse_moment(const struct ctl *c, const char *text, int64_t *moment) {
+    int64_t now = io_wall_us(c->link.io) / 1000000;
+    if (text == NULL) return true;
+    if (!moment_parse(text, now, moment))
+        return refuse("--as-of",
+                      "give a time such as 2027-01-31T14:02:00Z, a local time of day such as 14:02, or a "
+                      "span such as 10m. 'torc-ctl backup --as-of list' helps to find it");
+    int64_t age_s = now - *moment;
+    ctl_say(c, "The moment is %s, which is %s %s.\n", moment_text(*moment).text,
+            span_text(age_s < 0 ? -age_s : age_s).text, age_s < 0 ? "from now" : "ago");
+    return age_s >= 0 || refuse("--as-of", "that is in the future");
+}
+
+static int take_one(struct ctl *c, const char *folder, const char *as_of) {
     struct backup b = {.path = folder, .group = c->group, .names_other_groups = !c->server && !c->group};
+    if (!parse_moment(c, as_of, &b.as_of_s)) return CTL_USAGE;
     if (!backup_take(c, &b)) return ctl_fail("no backup was made", c->error);
     if (!c->dry_run) transfer_report(c, "Saved", b.keys);
     return 0;
@@ -83,14 +93,17 @@ static bool options_agree(const struct ctl *c, const struct schedule_options *o,
 int ctl_backup(struct ctl *c, int count, char **words) {
     struct schedule_options o = {0};
     bool ends = false;
-    const struct ctl_option options[] = {{"--every", .value = &o.every},
-                                         {"--at", .value = &o.at},
-                                         {"--keep", .value = &o.keep},
-                                         {"--command", .value = &o.command},
-                                         {"--timeout", .value = &o.timeout},
-                                         {"--unschedule", .flag = &ends},
-                                         {0}};
-    if (!ctl_take_options(options, &count, words) || count != (ends ? 0 : 1) || !options_agree(c, &o, ends))
+    char *as_of = NULL;
+    const struct ctl_option options[] = {
+        {"--every", .value = &o.every},     {"--at", .value = &o.at},
+        {"--keep", .value = &o.keep},       {"--command", .value = &o.command},
+        {"--timeout", .value = &o.timeout}, {"--unschedule", .flag = &ends},
+        {"--as-of", .value = &as_of},       {0}};
+    if (!ctl_take_options(options, &count, words) || !options_agree(c, &o, ends)) return CTL_USAGE;
+    if (as_of && (o.every || ends) && !refuse("--as-of", "it is for one backup, not for a schedule"))
         return CTL_USAGE;
-    return ends ? unschedule(c) : o.every ? schedule(c, words[0], &o) : take_one(c, words[0]);
+    bool lists = as_of && strcmp(as_of, "list") == 0;
+    if (count != (ends || lists ? 0 : 1)) return CTL_USAGE;
+    if (lists) return backup_list_deletions(c) ? 0 : ctl_fail("the history cannot be listed", c->error);
+    return ends ? unschedule(c) : o.every ? schedule(c, words[0], &o) : take_one(c, words[0], as_of);
 }

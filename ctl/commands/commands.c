@@ -121,6 +121,9 @@ const struct ctl_command ctl_commands[] = {
      "assess file.rdb …\tthe same for the data of snapshots\n"},
     {"backup", CTL_TOPIC_DATA, ctl_backup, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
      "backup folder\tsave data, users and options, at one point in time across all shards\n"
+     "  --as-of time\tthe data of a past moment, such as 14:02, 10m or 2027-01-31T14:02:00Z; needs "
+     "`history`\n"
+     "backup --as-of list\tshow the moments of the history, and its flushes and bursts of deletions\n"
      "backup folder --every time\tkeep running, and take verified backups of all groups; a time is like 6h "
      "or 1d\n"
      "  [--at hh:mm] [--keep number]\ttheir time of day in UTC; how many stay, by default 7\n"

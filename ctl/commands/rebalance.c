@@ -1,10 +1,18 @@
 /* `torc-ctl rebalance`, `remove-shard` and `move`: they differ in which shards give and take slots. */
+#include "common/backup/history_reach.h"
 #include "common/metrics/info_text.h"
 #include "ctl/commands/commands.h"
 #include "ctl/scaling/newcomers.h"
+#include <stdio.h>
+
+static struct slice info_of(struct reshard *r, const char *group) {
+    return ctl_reply_bytes(ctl_command(&r->ctl->link, "SENTINEL", "INFO-CACHE", group, NULL));
+}
 
 static int confirm_and_run(struct reshard *r) {
     reshard_show(r);
+    if (r->remove && !r->ctl->json && info_text_has(info_of(r, r->remove), "history_seconds"))
+        puts(HISTORY_REMOVAL_TEXT);
     if (reshard_slot_count(r) == 0 && r->remove == NULL) return 0;
     newcomers_show(r, NULL);
     if (!newcomers_are_equal(r)) return 1;
@@ -14,9 +22,7 @@ static int confirm_and_run(struct reshard *r) {
 /* A group without slots may be an empty shard, or an unsharded group that the same sentinels manage. */
 static bool is_empty_shard(struct reshard *r, unsigned shard) {
     const struct record_group *g = &r->view.record.groups[shard];
-    return g->slots == 0 &&
-           info_text_is(ctl_reply_bytes(ctl_command(&r->ctl->link, "SENTINEL", "INFO-CACHE", g->name, NULL)),
-                        "cluster_enabled", "1");
+    return g->slots == 0 && info_text_is(info_of(r, g->name), "cluster_enabled", "1");
 }
 
 static bool plan_rebalance(struct reshard *r) {

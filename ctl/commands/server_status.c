@@ -1,5 +1,6 @@
 /* The report comes from one PING and one INFO. */
 #include "ctl/commands/server_status.h"
+#include "common/backup/history_reach.h"
 #include "common/backup/report.h"
 #include "common/base/json.h"
 #include "common/base/num.h"
@@ -167,6 +168,7 @@ static int show(const struct ctl *c, struct ctl_link *link, const char *address,
     }
     backup_report_parse(&backups, info, 0);
     backup_report_findings(&backups, 0, "this server", NULL, &found);
+    history_reach_of_server(info, &found);
 
     print_report(c, address, info, &found);
     int code = info.len == 0 || (fails_on_problem && found.problem_count);

@@ -1,5 +1,6 @@
 /* A server applies the same rules to its own restart (server/restart.c). */
 #include "ctl/core/data_risk.h"
+#include "common/backup/moments.h"
 #include "common/base/num.h"
 #include "common/memory/fits.h"
 #include <stdlib.h>
@@ -9,6 +10,8 @@ enum data_risk data_risk_of(struct ctl_link *link, const char *name, const char 
     if (strcasecmp(value, before) == 0) return DATA_RISK_NONE;
     if (strcmp(name, "appendonly") == 0 && strcasecmp(value, "no") == 0) return DATA_RISK_LOSS;
     if (strcmp(name, "save") == 0 && value[0] == '\0') return DATA_RISK_LOSS;
+    if (strcmp(name, "history") == 0)
+        return span_seconds(value) < span_seconds(before) ? DATA_RISK_LOSS : DATA_RISK_NONE;
     if (!num_parse_memory(value, strlen(value), &limit)) return DATA_RISK_NONE;
     bool lowers_disk = strcmp(name, "maxdisk") == 0 && limit < former,
          lowers_memory = strcmp(name, "maxmemory") == 0 && limit && (former == 0 || limit < former);

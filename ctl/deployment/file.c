@@ -1,6 +1,7 @@
 /* Reads the deployment file's document. Each mapping is first matched against its list of keys, so an unknown
  * or repeated key is an error like a wrong value. */
 #include "ctl/deployment/file.h"
+#include "common/backup/moments.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/conf/conf_posix.h"
@@ -515,6 +516,24 @@ static bool read_homes(struct reader *r, yaml_node_t *node) {
            fail(r, line_of(node), "the homes have %u shards, but 'shards' is %u", shards, d->shards);
 }
 
+/* It becomes an option of the servers, behind the append-only file that it needs. */
+static bool read_history(struct reader *r, const yaml_node_t *node) {
+    struct deployment_options *options = &r->d->options[PROCESS_SERVER];
+    const char *text = node ? text_of(node) : NULL, *appends = deployment_options_find(options, "appendonly");
+    int64_t seconds = 0;
+    if (node == NULL) return true;
+    if (text == NULL || (strcmp(text, "0") != 0 && !span_parse(slice_of(text), &seconds)))
+        return fail(r, line_of(node), "'history' must be a time such as 30m, 6h or 1d, of at most a year");
+    if (deployment_options_find(options, "history"))
+        return fail(r, line_of(node), "give 'history' either here, or under 'options'");
+    if (seconds && appends && strcasecmp(appends, "yes") != 0)
+        return fail(r, line_of(node),
+                    "'history' needs the append-only file, so remove 'appendonly' from 'options'");
+    if (seconds && appends == NULL) deployment_options_add(options, "appendonly", "yes", line_of(node));
+    deployment_options_add(options, "history", text, line_of(node));
+    return true;
+}
+
 /* It becomes an option of the proxies. */
 static bool read_regional(struct reader *r, yaml_node_t *node) {
     struct buf patterns = {0};
@@ -559,6 +578,7 @@ enum {
     STANDBY,
     HOMES,
     REGIONAL,
+    HISTORY,
     TOP_KEYS
 };
 static const char *const top_keys[TOP_KEYS + 1] = {
@@ -584,6 +604,7 @@ static const char *const top_keys[TOP_KEYS + 1] = {
     [STANDBY] = "standby",
     [HOMES] = "homes",
     [REGIONAL] = "regional",
+    [HISTORY] = "history",
 };
 
 /* Whether two servers can be apart as `from` demands, within `site` unless that is NULL. */
@@ -679,7 +700,7 @@ static bool read_root(struct reader *r, const yaml_node_t *root) {
     for (int kind = PROCESS_SENTINEL; kind < PROCESS_KINDS; kind++)
         if (values[PASSWORD + kind] == NULL) texts_copy(&d->passwords[kind], &d->passwords[PROCESS_SERVER]);
     return read_homes(r, values[HOMES]) && read_regional(r, values[REGIONAL]) &&
-           check_combinations(r, values);
+           read_history(r, values[HISTORY]) && check_combinations(r, values);
 }
 
 bool deployment_parse(struct deployment *d, const char *path, struct slice text, struct buf *error) {

@@ -15,9 +15,9 @@ def start_cluster(sandbox: Sandbox, names: Sequence[str] = ("one", "two", "three
     return Deployment(sandbox, dict.fromkeys(names, members), use_ctl=True, server_options=CLUSTER_MODE, **settings).start(replicate=False)
 
 
-def new_shard(deployment: Deployment, name: str, members: int = 1, **settings: object) -> str:
+def new_shard(deployment: Deployment, name: str, members: int = 1, options: tuple[str, ...] = (), **settings: object) -> str:
     """Starts the servers of a further group, and returns the argument of `torc-ctl add-shard`."""
-    deployment.groups[name] = [deployment.sandbox.server(*CLUSTER_MODE, **settings) for _ in range(members)]
+    deployment.groups[name] = [deployment.sandbox.server(*CLUSTER_MODE, *options, **settings) for _ in range(members)]
     return name + "=" + ",".join(server.address for server in deployment.groups[name])
 
 

@@ -79,6 +79,29 @@ def test_upgrade_and_rollback_lose_nothing_and_disturb_no_client(sandbox, releas
     assert deployment[0].client().config_get("maxmemory-samples") == {"maxmemory-samples": "9"}
 
 
+def test_a_rollback_is_refused_until_the_history_is_off(sandbox, latest_release):
+    build, sandbox.build = sandbox.build, sandbox.folder / "bin"
+    sandbox.build.mkdir()
+    install(sandbox, build)
+    deployment = FileDeployment(sandbox, shards=2, replicas=1, history="1h", down_after_milliseconds=10000)
+    deployment.up()
+    wait_until(lambda: deployment[0].ctl("check", check=False).returncode == 0, "the replicas have synced", pause_s=0.2)
+    deployment[0].client().mset(KEYS)
+    install(sandbox, latest_release)
+    refused = deployment[0].ctl("--yes", "upgrade", check=False)
+    assert refused.returncode and "history" in refused.stdout and running_versions(deployment) == {VERSION}
+    install(sandbox, build)
+    del deployment.settings["history"]
+    deployment.settings["options"] = {"appendonly": "yes"}
+    deployment.write()
+    deployment[0].ctl("--yes", "apply", "--shrink")
+    install(sandbox, latest_release)
+    deployment[0].ctl("--yes", "upgrade")
+    assert VERSION not in running_versions(deployment)
+    assert deployment[1].client().mget(list(KEYS)) == list(KEYS.values())
+    wait_until(lambda: deployment[0].ctl("check", check=False).returncode == 0, "check passes", pause_s=0.2)
+
+
 @pytest.mark.parametrize("acks", [0, 1])
 def test_counters_and_jobs_stay_exact_from_the_latest_release_and_back(sandbox, latest_release, acks):
     """The clients never resend, and stay to the end. So each release's proxy meets the other's servers, and its handovers."""
