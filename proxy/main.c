@@ -7,11 +7,11 @@
 #include "common/base/version.h"
 #include "common/conf/conf_describe.h"
 #include "common/conf/conf_posix.h"
-#include "common/service/halt.h"
 #include "common/service/log_writer.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"
 #include "common/service/restart_check.h"
+#include "common/service/shutdown_halt.h"
 #include "proxy/forecast.h"
 #include "proxy/handover.h"
 #include "proxy/nutcracker.h"
@@ -125,7 +125,7 @@ static void on_child(void *owner, int signo) {
 /* A replaced process serves its last clients, but a halt reaches only the one that listens. */
 static void poll_halt(struct io_timer *timer) {
     struct proxy *p = LIST_OWNER(timer, struct proxy, halt_poll);
-    if (halt_is_marked())
+    if (shutdown_halt_is_marked())
         for_all(p, service_stop);
     else
         io_timer_set(p->io, timer, io_now_us(p->io) + HALT_POLL_US);
@@ -201,7 +201,7 @@ static void wait_for_others(struct proxy *p) {
 
 static int run(struct proxy *p) {
     bool ok = true;
-    if (!halt_allows_start(conf_file(p->services[0].conf))) return HALT_EXIT_CODE;
+    if (!shutdown_halt_allows_start(conf_file(p->services[0].conf))) return HALT_EXIT_CODE;
     handover_take(&p->inherited);
     supervisor_start(supervisor_of(p), &p->log, "/var/run/torc-proxy.pid", p->inherited.count > 0);
     log_writer_start(&p->log);
@@ -224,7 +224,7 @@ static int run(struct proxy *p) {
     if (getpid() == 1 && p->successor) return handover_stay(p->successor, &p->log);
     if (!ok && !all_listen(p)) return process_start_failed(p->services[0].conf, &p->log);
     log_warning(&p->log, "Torc is now ready to exit, bye bye...");
-    return halt_finish(ok ? 0 : 1);
+    return shutdown_halt_finish(ok ? 0 : 1);
 }
 
 /* Takes "--plan file" out of the words; NULL: it is not there. */

@@ -27,13 +27,13 @@
 #include "proxy/ordering/admission/abandoned.h"
 #include "proxy/ordering/detour.h"
 #include "proxy/ordering/fresh_reads.h"
-#include "proxy/ordering/halts.h"
-#include "proxy/ordering/held.h"
 #include "proxy/ordering/old_receipts.h"
 #include "proxy/ordering/overdue.h"
 #include "proxy/ordering/probe.h"
 #include "proxy/ordering/recovery.h"
 #include "proxy/ordering/redirect.h"
+#include "proxy/ordering/signal_queue.h"
+#include "proxy/ordering/skipped_requests.h"
 #include "proxy/regional/regional.h"
 #include "proxy/servers/health.h"
 #include "proxy/servers/hints.h"
@@ -134,7 +134,7 @@ static void leaves(struct client *c) {
     hot_cache_leave(c);
     fresh_reads_leave(c);
     detour_leave(c);
-    held_leave(c);
+    signal_queue_leave(c);
     abandoned_leave(c);
     overdue_leave(c);
     if (c->regional) regional_leave(c);
@@ -161,7 +161,7 @@ static const struct client_hooks hooks = {.comes = comes,
                                           .leaves = leaves,
                                           .may_depart = departure_begin,
                                           .detours = detour_go_on,
-                                          .releases = held_release,
+                                          .releases = signal_queue_release,
                                           .rests = transaction_tend,
                                           .abandons = abandoned_reserve,
                                           .run_across = across_run,
@@ -177,7 +177,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     listeners_init(&w->listeners, t->io, log, on_accept, w);
     retry_init(t);
     servers_init(&w->servers, t);
-    w->servers.traffic.halted = halts_sort;
+    w->servers.traffic.halted = skipped_requests_sort;
     w->servers.traffic.times_out = overdue_note;
     w->servers.traffic.collects = recovery_collects;
     w->servers.traffic.names_request = old_receipts_name;

@@ -7,11 +7,11 @@
 #include "common/base/version.h"
 #include "common/conf/conf_describe.h"
 #include "common/conf/conf_posix.h"
-#include "common/service/halt.h"
 #include "common/service/log_writer.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"
 #include "common/service/restart_check.h"
+#include "common/service/shutdown_halt.h"
 #include "sentinel/service.h"
 #include <signal.h>
 #include <stdio.h>
@@ -113,14 +113,14 @@ int main(int argc, char **argv) {
     } else if (only_checks) {
         if (describes) conf_describe(s->conf, NULL);
         code = 0;
-    } else if (!halt_allows_start(conf_file(s->conf))) {
+    } else if (!shutdown_halt_allows_start(conf_file(s->conf))) {
         code = HALT_EXIT_CODE;
     } else {
         set_log(s);
         version_announce(s->options.redis_version);
         if (enter_folder(s)) {
             supervisor_start(&s->options.supervisor, &s->log, "/var/run/redis-sentinel.pid", false);
-            code = halt_finish(run(s));
+            code = shutdown_halt_finish(run(s));
         }
     }
     buf_deinit(&message);

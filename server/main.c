@@ -4,11 +4,11 @@
  * signals. */
 #include "common/base/version.h"
 #include "common/conf/conf_describe.h"
-#include "common/service/halt.h"
 #include "common/service/log_writer.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"
 #include "common/service/restart_check.h"
+#include "common/service/shutdown_halt.h"
 #include "server/coordination/shared/options.h"
 #include "server/observe/process/crash.h"
 #include "server/observe/process/stack.h"
@@ -173,11 +173,12 @@ int main(int argc, char **argv) {
     /* Relative paths begin at `dir`: those of the log, the pid file, a Unix socket, a core dump. */
     if (!process_enter_folder(s->compat.dir, &s->log)) return 1;
     if (checks_restart) _exit(server_restart_answer_check(s));
-    if (!halt_allows_start(conf_file(s->conf))) _exit(HALT_EXIT_CODE);
+    if (!shutdown_halt_allows_start(conf_file(s->conf))) _exit(HALT_EXIT_CODE);
     supervisor_start(&s->options.supervisor, &s->log, "/var/run/redis.pid", false);
     int code = run(s, &setup, argc > 1);
     log_writer_flush();
-    if (leave_memory) _exit(halt_finish(code)); /* helpers may still be freeing: nothing waits for them */
+    if (leave_memory)
+        _exit(shutdown_halt_finish(code)); /* helpers may still be freeing: nothing waits for them */
     if (code == 0) server_destroy(&s);
-    return halt_finish(code);
+    return shutdown_halt_finish(code);
 }

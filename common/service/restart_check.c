@@ -21,8 +21,8 @@
 #include "common/conf/conf_posix.h"
 #include "common/conf/conf_words.h"
 #include "common/io/io_job.h"
-#include "common/service/halt.h"
 #include "common/service/restart.h"
+#include "common/service/shutdown_halt.h"
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -393,7 +393,7 @@ int restart_check_answer_with(struct conf *conf, struct acl_registry *users, str
     struct buf input = {0};
     struct conf_error err;
     bool absent;
-    halt_forget(conf_file(conf)); /* only a running process asks for a check */
+    shutdown_halt_forget(conf_file(conf)); /* only a running process asks for a check */
     bool ok = (users == NULL || load_users(users)) && load_certificates(conf, tls) &&
               conf_posix_files.read(NULL, "-", &input, &absent, &err);
     for (const char *at = buf_cstr(&input); ok && *at;) {

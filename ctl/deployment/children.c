@@ -10,7 +10,7 @@
  * stale file does no harm, and a new parent takes over the children of one that was killed. */
 #include "ctl/deployment/children.h"
 #include "common/base/mem.h"
-#include "common/service/halt.h"
+#include "common/service/shutdown_halt.h"
 #include "ctl/deployment/includes.h"
 #include <dirent.h>
 #include <errno.h>

@@ -6,8 +6,8 @@
 #include "common/conf/conf_words.h"
 #include "common/io/io_private_file.h"
 #include "common/io/io_stream.h"
-#include "common/service/halt.h"
 #include "common/service/limits.h"
+#include "common/service/shutdown_halt.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/ownership.h"
 #include <dirent.h>

@@ -205,7 +205,7 @@ void client_advance(struct client *c) {
         else
             c->flags &= ~(uint32_t)CLIENT_DETOURS;
     }
-    if (unlikely(c->held != NULL)) client_wake(c);
+    if (unlikely(c->signal_queue != NULL)) client_wake(c);
     if (unlikely(c->own != NULL) && c->first == NULL) c->clients->hooks->idle(c);
     if (unlikely(c->wait))
         let_go_on(c);
@@ -451,7 +451,8 @@ static void choose_gathering(struct client *c, bool was_idle) {
         c->flags &= ~(uint32_t)CLIENT_GATHERS;
         if (io_timer_is_set(&c->late_flush)) client_touch_output(c);
     }
-    if (unlikely(c->held || c->batch || c->wait == WAIT_ORDER) && was_idle) c->flags |= CLIENT_GATHERS;
+    if (unlikely(c->signal_queue || c->batch || c->wait == WAIT_ORDER) && was_idle)
+        c->flags |= CLIENT_GATHERS;
 }
 
 static void on_recv(struct io_stream *s, struct io_buf buf) {
@@ -491,7 +492,7 @@ static void on_recv(struct io_stream *s, struct io_buf buf) {
 }
 
 void client_go_on(struct client *c) {
-    if (c->held) c->clients->hooks->releases(c);
+    if (c->signal_queue) c->clients->hooks->releases(c);
     if (unlikely(c->flags & CLIENT_DETOURS)) {
         c->clients->hooks->detours(c);
         return;
@@ -607,8 +608,8 @@ static bool may_need_attempts(const struct client *c) {
 }
 
 /* A client that closes after a pipeline resets the connection at the first reply. Its commands run all the
- * same, also those that are held, or that may need another attempt. A server would drop a held EXEC if its
- * private connection closed. */
+ * same, also those in the signal queue, or that may need another attempt. A server would drop a held EXEC if
+ * its private connection closed. */
 static void lose_connection(struct client *c) {
     bool holds_input = c->wait && !drops_input_at_close(c);
     if (!holds_input && !may_need_attempts(c) && !(c->own && c->first)) {

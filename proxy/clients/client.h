@@ -70,7 +70,7 @@ enum client_wait {
 
 struct abandonment;
 struct access;
-struct held;
+struct signal_queue;
 struct cache_client;
 struct hot_cache;
 struct subscriber_counts;
@@ -114,7 +114,7 @@ struct client_hooks {
     void (*leaves)(struct client *c);     /* it closes: other modules release their state for it */
     void (*may_depart)(struct client *c); /* departure_begin */
     void (*detours)(struct client *c);    /* detour_go_on */
-    void (*releases)(struct client *c);   /* held_release */
+    void (*releases)(struct client *c);   /* signal_queue_release */
     void (*rests)(struct client *c);      /* transaction_tend */
     void (*abandons)(struct client *c);   /* abandoned_reserve */
     /* Take over a command whose slots have parted in a move: across_run and waiters_block. */
@@ -198,15 +198,15 @@ struct client {
     struct link detoured;
     struct {
         uint32_t choice;
-        uint64_t timeouts;           /* of the thread, when it was chosen */
-        int64_t busy_until_us;       /* a request that has timed out may stay there so long */
-    } side;                          /* the side connections of its last detour */
-    struct held *held;               /* owned by held.c; NULL unless it has such requests */
-    struct abandonment *abandonment; /* owned by abandoned.c; mostly NULL */
+        uint64_t timeouts;             /* of the thread, when it was chosen */
+        int64_t busy_until_us;         /* a request that has timed out may stay there so long */
+    } side;                            /* the side connections of its last detour */
+    struct signal_queue *signal_queue; /* NULL while it would be empty */
+    struct abandonment *abandonment;   /* owned by abandoned.c; mostly NULL */
     struct client_order order;
     struct outlet out;
     struct resp_parser parser;
-    struct large_arg *large_arg; /* held; large arguments of the current command, newest first */
+    struct large_arg *large_arg; /* a reference; large arguments of the current command, newest first */
     char *tail;                  /* owned; input that is not dispatched yet */
     size_t tail_pos, tail_len, tail_cap;
     int64_t created_us, active_us;
@@ -223,7 +223,7 @@ struct client {
     } sync;                          /* what it has said with REPLCONF */
     const struct user_entry *user;   /* in the thread's user table; NULL: the proxy's default user */
     const char *user_name;           /* borrowed */
-    struct credentials *credentials; /* held; NULL for the proxy's default user */
+    struct credentials *credentials; /* a reference; NULL for the proxy's default user */
     bool has_internal_login;         /* that user has also given an internal password */
     bool has_logged_in;              /* once, even if a RESET has followed */
     struct client_names names;

@@ -56,17 +56,17 @@
 #include "proxy/ordering/admission/footprint.h"
 #include "proxy/ordering/detour.h"
 #include "proxy/ordering/fresh_reads.h"
-#include "proxy/ordering/held.h"
 #include "proxy/ordering/overdue.h"
 #include "proxy/ordering/probe.h"
 #include "proxy/ordering/redirect.h"
 #include "proxy/ordering/scripts.h"
+#include "proxy/ordering/signal_queue.h"
 #include "proxy/regional/regional.h"
 #include "proxy/users/access.h"
 #include <stdio.h>
 
-#define HELD_KEYS_MAX 64 /* more parts would cost more than a round trip */
-#define FEW_KEYS      64 /* whose places fit on the stack */
+#define QUEUED_KEYS_MAX 64 /* more parts would cost more than a round trip */
+#define FEW_KEYS        64 /* whose places fit on the stack */
 
 struct way {
     struct client *client;
@@ -76,14 +76,14 @@ struct way {
     struct slice text;          /* as received */
     struct places places;       /* set by locate */
     struct footprint footprint; /* set by describe */
-    bool is_held;               /* set by keeps_order */
+    bool awaits_writes;         /* set by keeps_order */
     bool is_plain;              /* it needs no footprint: see continues_plainly */
     unsigned located;           /* of a command that may be split: so many keys have their places here */
     uint32_t key_places[FEW_KEYS];
 };
 
-static const struct footprint *footprint_if_held(const struct way *way) {
-    return way->is_held ? &way->footprint : NULL;
+static const struct footprint *footprint_if_queued(const struct way *way) {
+    return way->awaits_writes ? &way->footprint : NULL;
 }
 
 static void reply_error(struct client *c, const char *text) {
@@ -138,7 +138,7 @@ static struct slice multibulk(const struct way *way, struct buf *room) {
 }
 
 /* Until its shard has another primary. */
-static void hold(const struct way *way, uint32_t place) {
+static void park(const struct way *way, uint32_t place) {
     struct client *c = way->client;
     struct buf room = {0};
     redirect_park(c, request_for(way, place), multibulk(way, &room));
@@ -170,14 +170,14 @@ static inline uint32_t place_of_split_key(const struct way *way, struct split_ke
     return i < way->located ? way->key_places[i] : place_of_key(way, way->argv[keys.first + i * keys.step]);
 }
 
-static __attribute__((noinline)) void hold_in_queue(const struct way *way, uint32_t place) {
+static __attribute__((noinline)) void add_to_signal_queue(const struct way *way, uint32_t place) {
     struct buf room = {0};
     struct request *r = request_for(way, place);
     struct split_keys keys;
     bool spans = way->places.spans && find_split_keys(way, &keys);
     for (unsigned i = 1; spans && i < keys.count; i++)
-        held_add_place(r, &way->footprint, place_of_split_key(way, keys, i));
-    held_add(r, &way->footprint, way->argv, way->argc, multibulk(way, &room));
+        signal_queue_add_place(r, &way->footprint, place_of_split_key(way, keys, i));
+    signal_queue_add(r, &way->footprint, way->argv, way->argc, multibulk(way, &room));
     buf_deinit(&room);
 }
 
@@ -186,8 +186,8 @@ static inline void send_to(const struct way *way, uint32_t place) {
     struct upstream *u;
     if (unlikely(c->servers->router.copies > 1) && copies_take(c, way->spec, way->argv, way->argc, place))
         return;
-    if (unlikely(way->is_held)) {
-        hold_in_queue(way, place);
+    if (unlikely(way->awaits_writes)) {
+        add_to_signal_queue(way, place);
         return;
     }
     if (fresh_reads_apply(c)) {
@@ -198,7 +198,7 @@ static inline void send_to(const struct way *way, uint32_t place) {
     if (likely(b != NULL))
         forward(way, b, place);
     else if (u && redirect_may_wait(c->servers, place))
-        hold(way, place);
+        park(way, place);
     else
         refuse_down(c, u);
 }
@@ -296,7 +296,7 @@ static void split(const struct way *way, struct split_keys keys) {
         if (series_needs_one_time(way->spec, way->argv, way->argc))
             timed = series_set_time(way->argv, way->argc, io_wall_us(way->client->thread->io) / 1000);
         gather_split(way->client, way->spec, timed ? timed : way->argv, way->argc, places, keys,
-                     way->text.len, footprint_if_held(way));
+                     way->text.len, footprint_if_queued(way));
         mem_free(timed);
     }
     if (places != few) mem_free(places);
@@ -438,7 +438,7 @@ static void refuse(const struct way *way) {
 
 /* --- commands that own a connection --- */
 
-static void hold_blocking(const struct way *way, uint32_t place) {
+static void park_blocking(const struct way *way, uint32_t place) {
     struct buf room = {0};
     struct request *r = request_for(way, place);
     r->piece = NULL;
@@ -468,7 +468,7 @@ static void route_blocking(const struct way *way) {
     }
     struct backend *b = u ? private_take(c, u) : NULL;
     if (b == NULL && u && place >= 0 && redirect_may_wait(c->servers, (uint32_t)place)) {
-        hold_blocking(way, (uint32_t)place);
+        park_blocking(way, (uint32_t)place);
         return;
     }
     if (b == NULL) {
@@ -484,7 +484,7 @@ static void route_transaction(const struct way *way) {
         refuse_apart(way->client);
     else if (likely(way->client->servers->router.copies == 1) ||
              !copies_refuse(way->client, way->spec, way->argv, way->argc))
-        transaction_run(way->client, way->spec, way->argv, way->argc, way->places, footprint_if_held(way));
+        transaction_run(way->client, way->spec, way->argv, way->argc, way->places, footprint_if_queued(way));
 }
 
 static bool needs_own(const struct way *way) {
@@ -710,11 +710,11 @@ static void describe(struct way *way) {
 }
 
 /* Whether it could be sent later just as now. */
-static bool may_be_held(const struct way *way) {
+static bool may_be_queued(const struct way *way) {
     const struct client *c = way->client;
     if (c->servers->router.is_pool || (way->places.spans && way->spec->route != ROUTE_SPLIT)) return false;
     if (way->footprint.effects & (EFFECT(UNNAMED_KEYS) | EFFECTS_LINKED)) return false;
-    if (way->spec->route == ROUTE_PRIVATE && !(way->spec->id == CMD_EXEC && transaction_may_be_held(c)))
+    if (way->spec->route == ROUTE_PRIVATE && !(way->spec->id == CMD_EXEC && transaction_may_be_queued(c)))
         return false;
     if (way->spec->route_kind == ROUTE_KIND_CHANNEL &&
         publish_uncounted(c, way->spec, (uint32_t)way->places.first, way->argv[1]))
@@ -722,38 +722,40 @@ static bool may_be_held(const struct way *way) {
     return !c->fresh && !c->clients->regional_is_on && !c->large_arg;
 }
 
-/* Sets is_held if a held request precedes. False: the command has to wait, because its slots are unknown, may
- * part, or are too many. */
-static bool joins_held(struct way *way) {
+/* Sets awaits_writes if a request in the signal queue precedes. False: the command has to wait, because its
+ * slots are unknown, may part, or are too many. */
+static bool joins_signal_queue(struct way *way) {
     const struct client *c = way->client;
     const struct footprint *f = &way->footprint;
     struct split_keys keys;
     if (f->slot >= 0 && !way->places.spans) {
-        way->is_held |= held_precedes(c, f, (uint32_t)f->slot);
+        way->awaits_writes |= signal_queue_precedes(c, f, (uint32_t)f->slot);
         return true;
     }
     if (way->spec->route != ROUTE_SPLIT || !find_split_keys(way, &keys)) return false;
     for (unsigned i = 0; i < keys.count; i++) {
         uint32_t place = place_of_split_key(way, keys, i);
-        way->is_held |= held_precedes(c, f, place);
-        if (router_may_part(&c->servers->router, place) || (way->is_held && keys.count > HELD_KEYS_MAX))
+        way->awaits_writes |= signal_queue_precedes(c, f, place);
+        if (router_may_part(&c->servers->router, place) ||
+            (way->awaits_writes && keys.count > QUEUED_KEYS_MAX))
             return false;
     }
     return true;
 }
 
-/* Whether the command can join a queue that is not empty. It is held there if only writes are in its way. */
+/* Whether the command can join a queue that is not empty. It joins the signal queue if only writes are in its
+ * way. */
 static bool keeps_order(struct way *way) {
     const struct client *c = way->client;
     bool is_allowed = order_allows(&c->order.flight, order_via(c), c->servers->map, &way->footprint);
-    if (likely(is_allowed && c->held == NULL)) return true;
+    if (likely(is_allowed && c->signal_queue == NULL)) return true;
     if (only_collects(way) || (way->spec->route == ROUTE_LOCAL && way->spec->flags & COMMAND_FAST))
         return is_allowed;
     struct footprint rest = way->footprint;
-    rest.overlaps &= ~held_awaits(&way->footprint);
-    way->is_held = !is_allowed;
+    rest.overlaps &= ~signal_queue_awaits(&way->footprint);
+    way->awaits_writes = !is_allowed;
     return rest.via == VIA_SHARED && order_allows(&c->order.flight, order_via(c), c->servers->map, &rest) &&
-           may_be_held(way) && joins_held(way);
+           may_be_queued(way) && joins_signal_queue(way);
 }
 
 /* Only a run of simple commands in one database is taken for bulk work, whose signals may change places. */
@@ -767,9 +769,9 @@ static bool ends_alternation(const struct way *way) {
 static void note_footprint(const struct way *way) {
     struct client *c = way->client;
     const struct footprint *f = &way->footprint;
-    if (unlikely(c->held != NULL) && ends_alternation(way)) held_end_alternation(c);
+    if (unlikely(c->signal_queue != NULL) && ends_alternation(way)) signal_queue_end_alternation(c);
     if (f->effects) flight_add(&c->order.flight, c->servers->map, f->effects, f->slot);
-    if (unlikely(f->effects & EFFECT(SELECT))) held_add_select(c);
+    if (unlikely(f->effects & EFFECT(SELECT))) signal_queue_add_select(c);
     if (likely(f->slot >= 0 && !way->places.spans && f->via == VIA_SHARED) || c->servers->router.is_pool ||
         !order_write_effect(way->spec))
         return;
@@ -783,7 +785,7 @@ static void note_footprint(const struct way *way) {
 static inline bool continues_plainly(const struct way *way) {
     const struct client *c = way->client;
     const struct command_spec *spec = way->spec;
-    uintptr_t unusual = (uintptr_t)c->held | (uintptr_t)c->transaction | (uintptr_t)c->tracker |
+    uintptr_t unusual = (uintptr_t)c->signal_queue | (uintptr_t)c->transaction | (uintptr_t)c->tracker |
                         (uintptr_t)c->fresh | (c->order.flight.effects & ~FOOTPRINT_PLAIN_PASSES) |
                         c->clients->probes->count | (c->flags & (CLIENT_RESTRICTED | CLIENT_MID_REPLY));
     return !unusual && spec->route == ROUTE_ONE_SLOT && way->places.first >= 0 && !way->places.spans &&
@@ -801,7 +803,7 @@ static enum client_wait reason_to_wait(struct way *way) {
     if (c->first == NULL) begin_flight(c);
     way->is_plain = continues_plainly(way);
     if (likely(way->is_plain)) {
-        must_slow((describe(way), c->first == NULL || (keeps_order(way) && !way->is_held)));
+        must_slow((describe(way), c->first == NULL || (keeps_order(way) && !way->awaits_writes)));
         return WAIT_NONE;
     }
     /* A client is closed if the rest of a reply is lost, and would then repeat this command. */
@@ -820,7 +822,7 @@ static const char *judge(const struct way *way) {
     const char *error = access_refusal(c, way->spec, way->argv, way->argc, queues);
     if (error && queues) transaction_spoil(c);
     c->flags &= ~(uint32_t)CLIENT_OWN_CREDENTIALS;
-    /* Also after a refusal, because requests that are held or resent take their user from this flag. */
+    /* Also after a refusal, because requests that are queued or resent take their user from this flag. */
     if (goes_as_itself(way)) c->flags |= CLIENT_OWN_CREDENTIALS;
     return error;
 }
@@ -928,7 +930,7 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
     way.argc = (int)command->argc;
     way.text = text;
     way.places = (struct places){PLACE_NONE, false};
-    way.is_held = false;
+    way.awaits_writes = false;
     way.located = 0;
     if (unlikely(looks_like_http(way.argv[0]))) {
         log_warning(c->thread->log, "Possible SECURITY ATTACK detected. An HTTP request reached the Redis "

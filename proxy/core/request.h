@@ -81,7 +81,7 @@ struct request {
     uint8_t redirects;
     bool spans : 1;         /* its keys are in several slots */
     bool may_have_run : 1;  /* its error may be a script's own (servers/script_errors.h), so it is final */
-    bool fails_at_halt : 1; /* its owner resends it (ordering/halts.h) */
+    bool fails_at_halt : 1; /* its owner resends it (ordering/skipped_requests.h) */
     bool skips_heat : 1;    /* its owner counts the traffic of its slots */
     bool begins_whole : 1;  /* a transaction's MULTI, or all of a request across shards */
     /* Its reply is collected, and reaches the client without these. */

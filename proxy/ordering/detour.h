@@ -1,6 +1,6 @@
 /* Detours: a client leaves a shared connection, so that its order holds and other clients do not wait.
  *
- *      shared   A1  B1  A2  B2 ─► the server halts at A1, and skips the rest (server/exec/halt.h)
+ *      shared   A1  B1  A2  B2 ─► the server halts at A1, and skips the rest (server/exec/connection_halt.h)
  *      shared       B1      B2 ─► sent again at once
  *      side     A1 ─► reply ─► A2
  *

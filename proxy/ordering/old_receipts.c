@@ -20,7 +20,8 @@ void old_receipts_format(const struct backend *b, const struct request *r, char 
              backend_is_private(b) ? 0 : (uint64_t)request_whole(r)->client->id, r->old_number);
 }
 
-/* The verb counts as a part of `r`, so that a halt never puts it before another request (halts.c). */
+/* The verb counts as a part of `r`, so that a halt never puts it before another request (skipped_requests.c).
+ */
 void old_receipts_name(struct backend *b, struct request *r) {
     if (r->name || !takes_name(b, r)) return;
     struct request *verb = request_new(b->upstream->thread, NULL, request_ignore, NULL);

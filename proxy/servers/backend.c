@@ -268,7 +268,7 @@ static void complete(struct backend *b) {
         positions_on_reply(b, r);
         again = true;
     }
-    if (likely(b->first_held == NULL)) outlet_done(&b->out, text_end); /* held requests may be resent */
+    if (likely(b->first_unsettled == NULL)) outlet_done(&b->out, text_end); /* or it may be resent */
     if (unlikely(again)) return;
     r->flags &= (uint16_t)~REQUEST_PASSING;
     request_answer(t, r);
@@ -306,7 +306,7 @@ static void postpone_first(struct backend *b) {
     r->postponement->number = b->postponements++;
     memcpy(r->postponement->text, text.ptr, text.len);
     buf_deinit(&text);
-    if (b->first_held == NULL) outlet_done(&b->out, r->text_at + r->text_len);
+    if (b->first_unsettled == NULL) outlet_done(&b->out, r->text_at + r->text_len);
     r->behind = NULL;
     *(b->last_postponed ? &b->last_postponed->behind : &b->first_postponed) = r;
     b->last_postponed = r;

@@ -68,7 +68,7 @@ struct backend {
     struct request *first, *last; /* unanswered requests, in the order of their bytes in `out` */
     struct link dirty, all;       /* in traffic.dirty; in upstream.backends */
     int db;
-    struct credentials *credentials;  /* held; the user that it is logged in as. NULL: the proxy's */
+    struct credentials *credentials;  /* a reference; the user that it is logged in as. NULL: the proxy's */
     int64_t used_us;                  /* last use */
     int64_t extra_us;                 /* that a coordinator has asked for, beyond request-timeout */
     uint64_t conns_id;                /* its set of tracking connections; 0: a common connection */
@@ -90,7 +90,8 @@ struct backend {
     uint64_t uses;                     /* how often it was given back */
     struct buf watch_token;            /* names a private connection to other servers; empty: it has none */
 
-    /* Requests that have left the queue because their replies wait for durability (server/net/postponed.c).
+    /* Requests that have left the queue because their replies wait for durability
+     * (server/net/postponed_replies.c).
      */
     struct request *first_postponed, *last_postponed;
     int64_t postponements;
@@ -116,10 +117,11 @@ struct backend {
     uint64_t wave; /* the wave since which it has received nothing, or 0 */
 
     /* positions.c */
-    bool owes_question;                     /* a request of the next batch waits for the position */
-    uint64_t question_end;                  /* of the latest question, in `out` */
-    struct position position;               /* the latest answer on this connection */
-    struct request *first_held, *last_held; /* their replies are complete, and wait for the next answer */
+    bool owes_question;       /* a request of the next batch waits for the position */
+    uint64_t question_end;    /* of the latest question, in `out` */
+    struct position position; /* the latest answer on this connection */
+    struct request *first_unsettled,
+        *last_unsettled; /* their replies are complete, and wait for the next answer */
 };
 
 static inline bool backend_is_private(const struct backend *b) {

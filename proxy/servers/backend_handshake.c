@@ -228,7 +228,8 @@ static bool may_repeat_at(const struct backend *b, const struct request_name *na
            strcmp(name->shard, b->upstream->shard) == 0;
 }
 
-/* The verb counts as a part of `r`, so that a halt never puts it before another request (ordering/halts.c).
+/* The verb counts as a part of `r`, so that a halt never puts it before another request
+ * (ordering/skipped_requests.c).
  */
 static void tell_name(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;

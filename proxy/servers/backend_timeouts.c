@@ -48,7 +48,8 @@ static bool stalls_fresh_reads(const struct backend *b, int64_t now_us, int64_t 
     int64_t stalled_us = STALLED_US + UPSTREAM_FIRST_REPLY_TRIPS * b->upstream->round_trip_us;
     int64_t since_us = now_us - (timeout_us / 2 < stalled_us ? timeout_us / 2 : stalled_us);
     if (b->upstream->thread->conf->read_policy != READ_FRESH || backend_is_mid_reply(b)) return false;
-    if (b->first_held && backend_is_fresh_read(b->first_held) && b->first->sent_us < since_us) return true;
+    if (b->first_unsettled && backend_is_fresh_read(b->first_unsettled) && b->first->sent_us < since_us)
+        return true;
     for (const struct request *r = b->first; r && r->sent_us < since_us; r = r->behind)
         if (backend_is_fresh_read(r)) return true;
     return false;
@@ -185,7 +186,7 @@ static void expire_from(struct backend *b, struct request *oldest, int64_t now_u
 static bool is_needless(const struct backend *b, int64_t now_us) {
     int64_t unused_us = now_us - b->used_us;
     if (b->credentials && unused_us > UNUSED_US) return true;
-    if (b->left || b->first_held || b == b->upstream->usual) return false;
+    if (b->left || b->first_unsettled || b == b->upstream->usual) return false;
     if (resources_lack_files(now_us)) return true;
     if (b->kind & BACKEND_IS_TEMPORARY) return unused_us > SPARE_US;
     return backend_is_private(b) && b->upstream->spare_count > FEW_SPARES && unused_us > SURPLUS_US;

@@ -1,4 +1,5 @@
-/* Replies come in order, so each answer to a question settles exactly the requests that are held then. */
+/* Replies come in order, so each answer to a question settles exactly the requests that are unsettled then.
+ */
 #include "proxy/servers/positions.h"
 #include "common/base/num.h"
 #include "common/base/split.h"
@@ -42,12 +43,12 @@ bool positions_are_told(const struct upstream *u) {
     return u->progress.silent_until_us <= io_now_us(u->thread->io);
 }
 
-static void settle_held(struct backend *b, const struct position *after) {
+static void settle_all(struct backend *b, const struct position *after) {
     struct position before = b->position;
     b->position = *after;
-    while (b->first_held) {
-        struct request *r = b->first_held;
-        b->first_held = r->behind;
+    while (b->first_unsettled) {
+        struct request *r = b->first_unsettled;
+        b->first_unsettled = r->behind;
         r->position_wait->settle(b, r, &before, after);
     }
 }
@@ -62,7 +63,7 @@ static void on_position(struct request *r) {
     u->progress.questions--;
     if (!failed) u->progress.is_stalled = false;
     replica_lag_note(u, r->sent_us);
-    settle_held(b, &told);
+    settle_all(b, &told);
     if (!failed && b->state != BACKEND_CLOSING) outlet_done(&b->out, r->text_at + r->text_len);
 }
 
@@ -87,20 +88,20 @@ void positions_on_send(struct backend *b, struct request *r) {
 
 void positions_on_reply(struct backend *b, struct request *r) {
     /* The answer to its question may have overtaken a postponed reply. */
-    if (r->postponement || (!r->position_wait->is_asked && b->first_held == NULL)) {
+    if (r->postponement || (!r->position_wait->is_asked && b->first_unsettled == NULL)) {
         r->position_wait->settle(b, r, &unknown, &unknown);
         return;
     }
     r->behind = NULL;
-    if (b->first_held)
-        b->last_held->behind = r;
+    if (b->first_unsettled)
+        b->last_unsettled->behind = r;
     else
-        b->first_held = r;
-    b->last_held = r;
+        b->first_unsettled = r;
+    b->last_unsettled = r;
 }
 
 void positions_on_close(struct backend *b) {
-    settle_held(b, &unknown);
+    settle_all(b, &unknown);
 }
 
 void positions_on_lost(struct backend *b, struct request *r) {

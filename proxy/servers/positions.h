@@ -1,7 +1,7 @@
 /* Learns the positions of servers on shared connections, and holds replies back until theirs is known.
  *
  *      sent:      [position?]  GET a  GET b  position?        once for each batch
- *      received:   before       held   held   after ─► settle(before, after) of both
+ *      received:   before       reply  reply  after ─► settle(before, after) of both
  *
  * `before` is a lower bound of the data that the commands saw, and `after` an upper bound. */
 #ifndef TORC_PROXY_POSITIONS_H
@@ -30,7 +30,7 @@ bool positions_are_told(const struct upstream *u);
 void positions_on_send(struct backend *b, struct request *r);
 /* Takes `r`, which has left the queue of `b` with its whole reply. */
 void positions_on_reply(struct backend *b, struct request *r);
-/* Settles all held replies, because no position will come. */
+/* Settles all unsettled replies, because no position will come. */
 void positions_on_close(struct backend *b);
 /* The same for a request that has left the queue without a reply. */
 void positions_on_lost(struct backend *b, struct request *r);

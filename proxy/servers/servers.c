@@ -249,7 +249,8 @@ static void make_router(struct servers *s) {
     router_init(&s->router, s->map, &shape);
     s->router.used_together = &s->used_together;
     if (old.is_pool && s->router.copies > 1) hints_note_ring(s->thread, &old, &s->router);
-    /* Copies need their writes in one order, so open connections stop halting (server/exec/halt.h). */
+    /* Copies need their writes in one order, so open connections stop halting
+     * (server/exec/connection_halt.h). */
     for (unsigned i = 0; old.copies == 1 && s->router.copies > 1 && i < s->count; i++)
         if (s->of[i]) backends_send_to_shared(s->of[i], SLICE("READONLY"));
     router_deinit(&old);

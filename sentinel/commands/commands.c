@@ -8,9 +8,9 @@
 #include "common/base/num.h"
 #include "common/commands/describe.h"
 #include "common/connection/login.h"
-#include "common/service/halt.h"
 #include "common/service/restart.h"
 #include "common/service/restart_check.h"
+#include "common/service/shutdown_halt.h"
 #include "sentinel/clients/client.h"
 #include "sentinel/members/invitation.h"
 
@@ -80,7 +80,7 @@ static void cmd_shutdown(struct call *call) {
         restart_take_command(call->argv, call->argc, conf_file(context_of(call)->conf), call->reply);
     if (restart == RESTART_CHECK) check_restart(call);
     if (restart == RESTART_ANSWERED || restart == RESTART_CHECK) return;
-    enum halt_command halt = halt_take_command(call->argv, call->argc, call->reply);
+    enum shutdown_halt_command halt = shutdown_halt_take_command(call->argv, call->argc, call->reply);
     if (halt == HALT_ANSWERED) return;
     if (halt == HALT_ACCEPTED) resp_ok(call->reply);
     for (int i = 1; i < call->argc && restart == RESTART_ABSENT && halt == HALT_ABSENT; i++) {

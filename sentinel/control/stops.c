@@ -1,7 +1,7 @@
-/* Records where a primary has stopped, and tells why a failover holds (sentinel/failover/hold.h). */
+/* Records where a primary has stopped, and tells why a failover holds (sentinel/failover/failover_hold.h). */
 #include "common/base/mem.h"
 #include "sentinel/control/controller_int.h"
-#include "sentinel/failover/hold.h"
+#include "sentinel/failover/failover_hold.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 
@@ -80,7 +80,7 @@ static bool apply_wait(void *arg, struct record *r, struct buf *why) {
     const struct wait_note *note = arg;
     const struct record_group *g = record_group(r, slice_of(note->group));
     char text[RECORD_ID_LEN + 48];
-    if (g == NULL || g->epoch != note->epoch || hold_awaited_offset(g)) {
+    if (g == NULL || g->epoch != note->epoch || failover_hold_awaited_offset(g)) {
         buf_append_str(why, "the group changed meanwhile");
         return false;
     }

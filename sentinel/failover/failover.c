@@ -11,7 +11,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/sites/sites.h"
-#include "sentinel/failover/hold.h"
+#include "sentinel/failover/failover_hold.h"
 #include "sentinel/failover/rules.h"
 #include "sentinel/failover/state.h"
 #include <string.h>
@@ -435,8 +435,8 @@ static int64_t step_detach(struct failover *f, int64_t now_us) {
     bool forced = f->kind == FAILOVER_FORCED, quorum = has_report_quorum(f);
     bool proven = f->fence_quorum && quorum && !forced && !f->awaits_all;
     const struct failover_member *chosen = best_candidate(f, proven, &data);
-    enum failover_hold hold = chosen ? hold_reason(f, &data, f->fence_quorum && quorum) : HOLD_NONE;
-    if (!proven && hold_awaits_dropped(f, chosen ? &data : NULL)) hold = HOLD_DROPPED;
+    enum failover_hold hold = chosen ? failover_hold_reason(f, &data, f->fence_quorum && quorum) : HOLD_NONE;
+    if (!proven && failover_hold_awaits_dropped(f, chosen ? &data : NULL)) hold = HOLD_DROPPED;
     f->hold = forced && chosen ? HOLD_NONE : hold;
     if (chosen == NULL || !((quorum && !f->awaits_all) || forced || all_are_back(f))) {
         f->phase_us = now_us; /* after an outage members return together; time the wait from the first */
@@ -449,7 +449,7 @@ static int64_t step_detach(struct failover *f, int64_t now_us) {
     int64_t standby_us = standby_wait_until_us(f, &data, has_proof, is_empty(f, &data));
     if (standby_us > until_us) until_us = standby_us;
     if (f->hold) return INT64_MAX;
-    int64_t boot_us = hold_boot_deadline_us(f, chosen, &data);
+    int64_t boot_us = failover_hold_boot_deadline_us(f, chosen, &data);
     if (!forced && now_us < boot_us && until_us <= boot_us) {
         f->hold = HOLD_BOOTING;
         return boot_us;
@@ -461,7 +461,7 @@ static int64_t step_detach(struct failover *f, int64_t now_us) {
     }
     if (proven) rule_assert_promotable(f, &data);
     if (!quorum || chosen->standby || f->standby_data == STANDBY_MAY_HAVE_MORE || hold || boot_us ||
-        hold_may_lack_writes(f, &data)) {
+        failover_hold_may_lack_writes(f, &data)) {
         f->promotion.loss = forced ? LOSS_FORCED : boot_us ? LOSS_TIMEOUT : LOSS_CRASH;
         f->promotion.offset = data.offset;
     }
@@ -565,11 +565,12 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
     if (target) memcpy(f->target, target, strlen(target) + 1);
     f->forced = kind == FAILOVER_FORCED;
     f->last = *last;
-    if (last->epoch != g->epoch || hold_awaited_offset(g)) f->last.persisted = hold_awaited_offset(g);
+    if (last->epoch != g->epoch || failover_hold_awaited_offset(g))
+        f->last.persisted = failover_hold_awaited_offset(g);
     f->has_led = g->run[0] != '\0';
-    f->stopped_at = hold_stop_position(g, RECORD_STOPPED_AT);
-    f->reached = hold_stop_position(g, RECORD_REACHED);
-    f->boot_wait_us = hold_boot_wait_us(g);
+    f->stopped_at = failover_hold_stop_position(g, RECORD_STOPPED_AT);
+    f->reached = failover_hold_stop_position(g, RECORD_REACHED);
+    f->boot_wait_us = failover_hold_boot_wait_us(g);
     f->fence_quorum = rule_fence_quorum(g, last->promised);
     f->zone_quorum = rule_zone_quorum(g);
     f->configuration_since_us = configuration_since_us;
@@ -678,7 +679,7 @@ void failover_record(struct failover *f, const struct record *r, int64_t now_us)
         end(f, "the group or the sentinels changed");
     else
         learn_confirmations(f, g);
-    if (g) f->boot_wait_us = hold_boot_wait_us(g);
+    if (g) f->boot_wait_us = failover_hold_boot_wait_us(g);
     advance(f, now_us);
 }
 

@@ -1,4 +1,4 @@
-/* The kinds of failover, and the reasons for which one promotes no member (hold.h). */
+/* The kinds of failover, and the reasons for which one promotes no member (failover_hold.h). */
 #ifndef TORC_SENTINEL_FAILOVER_KIND_H
 #define TORC_SENTINEL_FAILOVER_KIND_H
 

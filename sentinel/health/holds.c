@@ -1,6 +1,6 @@
 /* Explains why a group stays without a primary after a stop, a crash or a loss of files
- * (sentinel/failover/hold.h). */
-#include "sentinel/failover/hold.h"
+ * (sentinel/failover/failover_hold.h). */
+#include "sentinel/failover/failover_hold.h"
 #include "sentinel/health/health.h"
 
 static bool is_missing(const struct health *h, const struct record_member *m) {
@@ -33,7 +33,7 @@ static void report_booting(const struct record_group *g, const char *awaited, st
     findings_add(out, FINDING_NOT_SERVING, g->name,
                  "%s waits for %s, which may have the newest files. It waits up to %lld s in "
                  "all, or longer while a server loads its files.",
-                 g->name, awaited, (long long)(hold_boot_wait_us(g) + 999999) / 1000000);
+                 g->name, awaited, (long long)(failover_hold_boot_wait_us(g) + 999999) / 1000000);
     findings_fix(out,
                  "Start each missing server%s. To end the wait now, run 'torc-ctl failover %s --force': "
                  "writes that only those files have are then lost.",

@@ -8,8 +8,8 @@
  *
  * A claim that is not used soon is released, so no other hold and no slow client can keep the budget. */
 #include "server/exec/cold_values.h"
+#include "server/exec/connection_halt.h"
 #include "server/exec/exec_int.h"
-#include "server/exec/halt.h"
 #include "server/exec/long_commands.h"
 #include "server/exec/order.h"
 #include "server/exec/trials.h"

@@ -10,8 +10,8 @@
 #include "common/commands/describe.h"
 #include "common/commands/keys.h"
 #include "common/metrics/hot_keys.h"
+#include "server/exec/connection_halt.h"
 #include "server/exec/exec_int.h"
-#include "server/exec/halt.h"
 #include "server/exec/linked_keys.h"
 #include "server/exec/order.h"
 #include "server/keyspace/database.h"
@@ -310,7 +310,7 @@ static void note_refused_dry_run(const struct call *call) {
  * its abort. */
 static void refuse_as(struct exec *x, struct call *call, const char *error, bool verbatim) {
     struct session *s = call->session;
-    if (halt_instead_of(call, error)) return;
+    if (exec_halt_instead_of(call, error)) return;
     struct resp_mark mark = resp_mark(call->reply);
     note_refused_dry_run(call);
     if (call->spec) {
@@ -497,7 +497,7 @@ static inline bool begin_request(struct exec *x, struct exec_request *r) {
     if (unlikely(s->flags & (skips | SESSION_NAMES_NEXT | SESSION_NAMED))) {
         bool is_skipped = s->flags & skips;
         advance_name(s);
-        if (s->flags & SESSION_HALTED) halt_skip(s, r->argv, r->argc);
+        if (s->flags & SESSION_HALTED) exec_skip_halted(s, r->argv, r->argc);
         if (is_skipped) {
             order_leave(x, s);
             return false;

@@ -1,8 +1,8 @@
 /* See linked_keys.h. */
 #include "server/exec/linked_keys.h"
 #include "commands/command_ids.h"
+#include "server/exec/connection_halt.h"
 #include "server/exec/exec_int.h"
-#include "server/exec/halt.h"
 #include "server/exec/trials.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/databases.h"

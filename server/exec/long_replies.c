@@ -2,8 +2,8 @@
  *
  *      the writer needs a chunk ─► may_grow says no ─► it discards the rest ─► an error replaces the reply */
 #include "server/ds/pace.h"
+#include "server/exec/connection_halt.h"
 #include "server/exec/exec_int.h"
-#include "server/exec/halt.h"
 #include "server/keyspace/request/replies.h"
 
 /* A request that has written must run to its end. Scripts have a memory limit of their own. */

@@ -1,7 +1,7 @@
 /* Which requests run on trial, and what their clients are told. The keyspace does the undoing. */
 #include "server/exec/trials.h"
+#include "server/exec/connection_halt.h"
 #include "server/exec/exec_int.h"
-#include "server/exec/halt.h"
 #include "server/exec/order.h"
 #include "server/keyspace/disk/disk.h"
 #include "server/keyspace/request/undo.h"

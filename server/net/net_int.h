@@ -77,7 +77,7 @@ struct gate_mark {
     struct durability_wait *durability_wait; /* owned: what else it waits for; NULL: nothing */
     bool withheld;                           /* … for net_withhold to end */
     bool has_spans;                          /* output outside `spans` may overtake it */
-    struct buf spans;                        /* see postponed.c */
+    struct buf spans;                        /* see postponed_replies.c */
     int64_t since_ms;
 };
 struct gate_marks {
@@ -362,7 +362,7 @@ static inline bool client_is_unlimited(const struct client *c) {
     return unlikely(c->state & CLIENT_UNLIMITED) && (c->session.flags & SESSION_PEER);
 }
 
-/* --- postponed.c --- */
+/* --- postponed_replies.c --- */
 
 void postponed_begin_request(struct session *s);
 /* Call before the session's output is collected. Returns whether that needs a mark. */

@@ -11,12 +11,12 @@
  * The commit gate holds parts of the chain: a mark names the first chunk that needs the journal to be safe up
  * to a position. What lies before the first mark may leave, what lies behind it waits, even when it needs
  * nothing itself: the order of a connection is kept. Only a proxy's shared connection may
- * change that order (postponed.c). */
+ * change that order (postponed_replies.c). */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/connection/login.h"
 #include "common/resp/resp_reply.h"
-#include "server/exec/halt.h"
+#include "server/exec/connection_halt.h"
 #include "server/exec/numbered.h"
 #include "server/keyspace/request/replies.h"
 #include "server/net/net_int.h"

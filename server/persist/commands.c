@@ -1,7 +1,7 @@
 /* SAVE, BGSAVE, LASTSAVE, and the section of INFO. */
 #include "commands/command_ids.h"
 #include "common/io/io.h"
-#include "server/exec/halt.h"
+#include "server/exec/connection_halt.h"
 #include "server/keyspace/walk.h"
 #include "server/persist/migrate.h"
 #include "server/persist/persist_int.h"

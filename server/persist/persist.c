@@ -9,7 +9,7 @@
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "common/io/io_file.h"
-#include "server/exec/halt.h"
+#include "server/exec/connection_halt.h"
 #include "server/keyspace/disk/damage.h"
 #include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/request/keys.h"

@@ -5,7 +5,7 @@
 #include "common/base/mem.h"
 #include "common/commands/declared_keys.h"
 #include "server/commands/support/help.h"
-#include "server/exec/halt.h"
+#include "server/exec/connection_halt.h"
 #include "server/keyspace/request/trial.h"
 #include "server/keyspace/request/unit.h"
 #include "server/persist/files/script_store.h"

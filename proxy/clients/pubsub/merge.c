@@ -29,11 +29,11 @@ struct part {
     struct bundle *bundle;
     struct merge_downlink *downlink; /* NULL: it is gone, and the part has ended */
     bool is_relayed, has_ended;
-    struct buf messages;  /* each is a struct held and its bytes */
+    struct buf messages;  /* each is a struct message_head and its bytes */
     struct buf followers; /* whole pushes */
 };
 
-struct held {
+struct message_head {
     int64_t position;
     size_t len;
     struct message_number number;
@@ -98,7 +98,7 @@ static void drop_messages(struct merge *m, struct part *p) {
 }
 
 static void void_messages(struct merge *m, struct part *p) {
-    struct held head;
+    struct message_head head;
     for (size_t at = 0; m->drop && at < p->messages.len; at += sizeof(head) + head.len) {
         memcpy(&head, p->messages.ptr + at, sizeof(head));
         if (head.number.number) m->drop(m, p->downlink->shard, head.number);
@@ -141,7 +141,7 @@ static bool is_certain(const struct part *p) {
 static void deliver_certain(struct merge *m, struct bundle *b) {
     struct buf all = {0};
     FOR_PARTS(p, b) {
-        struct held head;
+        struct message_head head;
         for (size_t at = 0; is_certain(p) && at < p->messages.len; at += sizeof(head) + head.len) {
             memcpy(&head, p->messages.ptr + at, sizeof(head));
             struct sorted one = {head.position, {p->messages.ptr + at + sizeof(head), head.len}};
@@ -416,12 +416,12 @@ bool merge_take_message(struct merge *m, struct merge_downlink *downlink, struct
     if (p == NULL && list_empty(&downlink->queue)) return false;
     if (p) {
         enqueue(m, p); /* its bundle may have been delivered since the mark */
-        buf_append(&p->messages, &(struct held){downlink->position, message.len, number},
-                   sizeof(struct held));
+        buf_append(&p->messages, &(struct message_head){downlink->position, message.len, number},
+                   sizeof(struct message_head));
     }
     buf_append_slice(p ? &p->messages : &queued_at(downlink->queue.prev)->followers, message);
     if (p && p->bundle->is_delivered) return true;
-    m->bytes += message.len + (p ? sizeof(struct held) : 0);
+    m->bytes += message.len + (p ? sizeof(struct message_head) : 0);
     if (m->bytes > BYTES_MAX) give_up_waiting(m, 0);
     return true;
 }
@@ -480,7 +480,7 @@ void merge_remove_downlink(struct merge *m, struct merge_downlink *downlink) {
 
 /* The number of the first message of a part of that shard that has not ended, or 0. */
 static uint64_t uncertain_number(const struct part *p, const char *shard) {
-    struct held head = {0};
+    struct message_head head = {0};
     if (!is_certain(p) && p->messages.len && strcmp(p->downlink->shard, shard) == 0)
         memcpy(&head, p->messages.ptr, sizeof(head));
     return head.number.number;

@@ -17,14 +17,14 @@
 #include "proxy/clients/transactions/exec_errors.h"
 #include "proxy/clients/transactions/watches.h"
 #include "proxy/ordering/detour.h"
-#include "proxy/ordering/halts.h"
-#include "proxy/ordering/held.h"
 #include "proxy/ordering/old_receipts.h"
 #include "proxy/ordering/outage.h"
 #include "proxy/ordering/probe.h"
 #include "proxy/ordering/recovery.h"
 #include "proxy/ordering/redirect.h"
 #include "proxy/ordering/scripts.h"
+#include "proxy/ordering/signal_queue.h"
+#include "proxy/ordering/skipped_requests.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 
 #define CROSSING_US 60000000 /* see scripts_may_cross */
@@ -50,7 +50,7 @@ struct transaction {
     int db;
     uint8_t proto;
     uint64_t conns_id;
-    struct credentials *as; /* held; the server judges again what EXEC runs */
+    struct credentials *as; /* a reference; the server judges again what EXEC runs */
     size_t watched_keys;    /* as WATCH has named them, also twice */
     unsigned count, needless_selects, tries;
     struct buf texts, queued; /* the commands' bytes, and of each a struct queued */
@@ -218,7 +218,7 @@ bool transaction_fits_batch(const struct client *c) {
     return !t->reads_unnamed_keys && batch_has_room(c, t->places.first, t->texts.len);
 }
 
-bool transaction_may_be_held(const struct client *c) {
+bool transaction_may_be_queued(const struct client *c) {
     const struct transaction *t = c->transaction;
     return t && t->places.first >= 0 && !t->places.spans && !t->watches;
 }
@@ -629,9 +629,9 @@ static void exec_done(struct request *r) {
         detour_begin(t->whole);
     else if (moved || parted)
         detour_begin_if_spanning(t->whole);
-    if (halts_took(r) && t->whole->client == NULL)
+    if (skipped_request_has_left(r) && t->whole->client == NULL)
         send_aside(t);
-    else if (halts_took(r) || awaits_turn)
+    else if (skipped_request_has_left(r) || awaits_turn)
         detour_wait(t->whole, &t->retry, on_detour_turn);
     else if (parted)
         go_on_parted(t);
@@ -850,7 +850,7 @@ static void begin_exec(struct client *c, const struct command_spec *spec) {
     if (unlikely(t->has_handlers || t->needless_selects)) make_amendments(t);
 }
 
-static void run_exec(struct client *c, const struct command_spec *spec, const struct footprint *held) {
+static void run_exec(struct client *c, const struct command_spec *spec, const struct footprint *queued) {
     struct transaction *t = c->transaction;
     if (t == NULL || !t->queues) {
         reply_error(c, "ERR EXEC without MULTI");
@@ -878,9 +878,9 @@ static void run_exec(struct client *c, const struct command_spec *spec, const st
         transaction_drop(c);
         return;
     }
-    if (held) {
+    if (queued) {
         begin_exec(c, spec);
-        held_add_owned(t->whole, held, on_released, t);
+        signal_queue_add_owned(t->whole, queued, on_released, t);
         return;
     }
     if (unlikely(t->runs_before || t->sets_before)) {
@@ -994,7 +994,7 @@ static void run_unwatch(struct client *c) {
 }
 
 void transaction_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
-                     struct places places, const struct footprint *held) {
+                     struct places places, const struct footprint *queued) {
     switch (spec->id) {
     case CMD_MULTI:
         if (transaction_queues(c)) {
@@ -1012,7 +1012,7 @@ void transaction_run(struct client *c, const struct command_spec *spec, const st
         discard(c);
         reply_ok(c);
         break;
-    case CMD_EXEC: run_exec(c, spec, held); break;
+    case CMD_EXEC: run_exec(c, spec, queued); break;
     case CMD_WATCH: run_watch(c, spec, argv, argc, places); break;
     default: run_unwatch(c); break;
     }

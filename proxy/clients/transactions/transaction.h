@@ -54,12 +54,12 @@ struct fieldsets **transaction_fieldsets(struct client *c);
 /* A command of the transaction was refused: EXEC will abort. */
 void transaction_spoil(struct client *c);
 
-/* The five commands. `places` are those of WATCH's keys. With a footprint in `held`, EXEC is held
- * (ordering/held.h). */
+/* The five commands. `places` are those of WATCH's keys. With a footprint in `queued`, EXEC joins the signal
+ * queue (ordering/signal_queue.h). */
 void transaction_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
-                     struct places places, const struct footprint *held);
+                     struct places places, const struct footprint *queued);
 /* Whether EXEC has one slot, and takes a shared connection. */
-bool transaction_may_be_held(const struct client *c);
+bool transaction_may_be_queued(const struct client *c);
 
 /* Forgets it, with what is watched (RESET, the end of the client). */
 void transaction_drop(struct client *c);

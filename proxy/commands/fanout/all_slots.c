@@ -22,8 +22,8 @@
 #include "common/slots/slot_digest.h"
 #include "common/timeseries/latest.h"
 #include "proxy/commands/fanout/pool_series.h"
-#include "proxy/ordering/halts.h"
 #include "proxy/ordering/outage.h"
+#include "proxy/ordering/skipped_requests.h"
 
 #define SLOTS_DIFFER                                                                                         \
     SLICE("-TRYAGAIN the servers and the proxy disagree about the owners of some slots, so the command did " \
@@ -231,7 +231,7 @@ static bool answered(struct gather *g) {
     struct attempt *a = g->owner;
     struct client *c = a->whole->client;
     bool has_client = c && !(c->flags & CLIENT_CLOSED),
-         has_halted = !a->is_long && find_reply(g, halts_is_error).len;
+         has_halted = !a->is_long && find_reply(g, skipped_request_is_error).len;
     if (a->writes && find_reply(g, merge_may_have_run).len) has_halted = false;
     if (has_client && a->is_long) gather_end_wait(c);
     a->is_long |= has_halted;

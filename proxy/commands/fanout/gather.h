@@ -50,10 +50,11 @@ struct split_keys {
 };
 
 /* Both queue a request of the client. `places[i]` is the place of the i-th key (router.h); they are of
- * several groups; `cost` as in client_queue. With a footprint in `held`, the request is held
- * (ordering/held.h). */
+ * several groups; `cost` as in client_queue. With a footprint in `queued`, the request joins the signal queue
+ * (ordering/signal_queue.h). */
 void gather_split(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
-                  const uint32_t *places, struct split_keys keys, size_t cost, const struct footprint *held);
+                  const uint32_t *places, struct split_keys keys, size_t cost,
+                  const struct footprint *queued);
 void gather_all_shards(struct client *c, const struct command_spec *spec, struct slice text,
                        bool (*finished)(struct gather *g), void *owner);
 
@@ -94,7 +95,7 @@ struct gather_round {
     bool is_private; /* on connections of the client's own, until `finished` calls gather_end_wait */
     bool is_long; /* if private: a read that has no timeout while its server works, and is lost at a failover
                    */
-    bool fails_at_halt;           /* see halts_is_error */
+    bool fails_at_halt;           /* see skipped_request_is_error */
     bool skips_ejected;           /* servers of a pool, unless all are */
     bool as_proxy;                /* with the rights of the proxy's user */
     bool tells_share;             /* REQUEST_NEEDS_SHARE */

@@ -14,9 +14,9 @@
 #include "proxy/commands/fanout/gather_int.h"
 #include "proxy/ordering/detour.h"
 #include "proxy/ordering/fresh_reads.h"
-#include "proxy/ordering/held.h"
 #include "proxy/ordering/probe.h"
 #include "proxy/ordering/redirect.h"
+#include "proxy/ordering/signal_queue.h"
 #include <stdlib.h>
 
 #define FEW_KEYS          32
@@ -30,8 +30,8 @@ struct split {
     const uint32_t *places;
     uint64_t *order; /* of each key, its group or shard << 32 | its index; sorted */
     bool by_shard;
-    const struct request *parted; /* the part that is split again, or NULL */
-    const struct footprint *held; /* NULL: the parts are sent at once */
+    const struct request *parted;   /* the part that is split again, or NULL */
+    const struct footprint *queued; /* NULL: the parts are sent at once */
 };
 
 /* A key of an MGET that is split by shard. */
@@ -123,10 +123,10 @@ static struct request *create_part(const struct split *s, struct gather *g, unsi
 static void send_part(const struct split *s, struct request *r, const struct slice *words, int count) {
     struct client *c = s->client;
     struct upstream *u;
-    if (unlikely(s->held != NULL)) {
+    if (unlikely(s->queued != NULL)) {
         struct buf text = {0};
         backend_append_words(&text, words, count);
-        held_add_part(r, s->held, buf_slice(&text));
+        signal_queue_add_part(r, s->queued, buf_slice(&text));
         buf_deinit(&text);
         return;
     }
@@ -228,10 +228,11 @@ static bool merge_and_count_heat(struct gather *g) {
 }
 
 void gather_split(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
-                  const uint32_t *places, struct split_keys keys, size_t cost, const struct footprint *held) {
+                  const uint32_t *places, struct split_keys keys, size_t cost,
+                  const struct footprint *queued) {
     uint64_t few[FEW_KEYS], *order = keys.count <= FEW_KEYS ? few : mem_alloc(keys.count * sizeof(*order));
-    struct split s = {c, argv, argc, keys, places, order, .held = held};
-    s.by_shard = !held && suits_shards(c, spec, keys.count); /* slots may part while it is held */
+    struct split s = {c, argv, argc, keys, places, order, .queued = queued};
+    s.by_shard = !queued && suits_shards(c, spec, keys.count); /* slots may part while it waits */
     unsigned part_count = order_keys(&s);
     if (part_count == 0) {
         s.by_shard = false;

@@ -2,9 +2,9 @@
  * configuration, and is then run from the client's thread. */
 #include "proxy/commands/local/restart_command.h"
 #include "common/base/mem.h"
-#include "common/service/halt.h"
 #include "common/service/restart.h"
 #include "common/service/restart_check.h"
+#include "common/service/shutdown_halt.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/commands/local/config.h"
 #include "proxy/users/access.h"
@@ -74,7 +74,7 @@ void restart_command(struct local_call *call) {
         crew_start(t, &job->call, 0, 1);
         return;
     }
-    if (halt_take_command(call->argv, call->argc, reply) == HALT_ACCEPTED) {
+    if (shutdown_halt_take_command(call->argv, call->argc, reply) == HALT_ACCEPTED) {
         kill(getpid(), SIGTERM);
         resp_ok(reply);
     }

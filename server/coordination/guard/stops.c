@@ -1,5 +1,5 @@
 /* What a member remembers of its files and of an orderly stop, so that the sentinels do not promote it with
- * old or missing data (sentinel/failover/hold.h).
+ * old or missing data (sentinel/failover/failover_hold.h).
  *
  *      it stops ─► `stopped` and `saved_offset` are stored ─► it starts ─► it catches up or leads ─► cleared
  *

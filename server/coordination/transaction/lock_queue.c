@@ -12,7 +12,7 @@
 #include "common/base/panic.h"
 #include "server/coordination/guard/guard.h"
 #include "server/exec/cold_values.h"
-#include "server/exec/halt.h"
+#include "server/exec/connection_halt.h"
 #include "server/exec/lock_needs.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/disk/large_claims.h"

@@ -6,7 +6,7 @@
 #include "server/coordination/transaction/script_search.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "server/exec/halt.h"
+#include "server/exec/connection_halt.h"
 #include "server/script/eval.h"
 #include <stdio.h>
 

@@ -52,7 +52,7 @@ enum session_flags {
     SESSION_PROXY = 1u << 29,         /* a connection of torc-proxy, which follows failovers by itself */
     SESSION_IMPORTS = 1u << 30, /* sent CLIENT IMPORT-SOURCE ON: in import mode, no key is expired for it */
     SESSION_COORDINATES = 1u << 31, /* sent CLIENT CAPA torc-coordinate: may use keys of other shards */
-    SESSION_MAY_HALT = 1ull << 32,  /* sent CLIENT CAPA torc-halt: see server/exec/halt.h */
+    SESSION_MAY_HALT = 1ull << 32,  /* sent CLIENT CAPA torc-halt: see server/exec/connection_halt.h */
     SESSION_HALTED = 1ull << 33,    /* its requests are skipped until it resumes */
     SESSION_NAMES_NEXT =
         1ull << 34,             /* sent CLIENT CAPA torc-name: see server/coordination/receipts/receipts.h */

@@ -8,9 +8,9 @@
 #include "common/base/version.h"
 #include "common/commands/builtin_modules.h"
 #include "common/metrics/info_text.h"
-#include "common/service/halt.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"
+#include "common/service/shutdown_halt.h"
 #include "server/cluster/only_shard.h"
 #include "server/commands/support/help.h"
 #include "server/keyspace/database.h"
@@ -191,13 +191,13 @@ static bool safe_refuses(const struct system *sys, unsigned actions) {
 /* Unlike a plain SHUTDOWN, a halt confirms that the data is saved, or says why it is not. */
 static void answer_halt(struct system *sys, const char *cause) {
     char error[400];
-    if (!halt_is_requested()) return;
+    if (!shutdown_halt_is_requested()) return;
     if (cause == NULL) {
         shutdown_drain_confirm(&sys->drain);
         return;
     }
     snprintf(error, sizeof(error), "ERR %s", cause);
-    halt_cancel();
+    shutdown_halt_cancel();
     wait_answer_all(&sys->drain.clients, error);
 }
 
@@ -271,7 +271,7 @@ void system_shutdown_by_signal(struct system *sys, const char *signal, unsigned 
 
 static bool abort_shutdown(struct system *sys) {
     if (sys->asked_by == NULL && !shutdown_drain_active(&sys->drain)) return false;
-    halt_cancel();
+    shutdown_halt_cancel();
     sys->asked_by = NULL;
     if (shutdown_drain_active(&sys->drain)) shutdown_drain_end(&sys->drain, SHUTDOWN_FAILED);
     log_notice(sys->log, "Shutdown manually aborted.");
@@ -335,7 +335,7 @@ static void cmd_shutdown(struct call *call) {
     bool abort_it = false, bad = false;
     struct system *sys = call->module;
     sys->signal = NULL;
-    enum halt_command halt = halt_take_command(call->argv, call->argc, call->reply);
+    enum shutdown_halt_command halt = shutdown_halt_take_command(call->argv, call->argc, call->reply);
     if (halt == HALT_ACCEPTED) begin_halt(sys, call->session);
     if (halt != HALT_ABSENT) return;
     enum restart_command restart =

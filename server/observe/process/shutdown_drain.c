@@ -3,7 +3,7 @@
  * acknowledged the whole stream. */
 #include "server/observe/process/shutdown_drain.h"
 #include "common/io/io_stream.h"
-#include "common/service/halt.h"
+#include "common/service/shutdown_halt.h"
 #include "server/observe/process/process_options.h"
 
 #define LINGER_US      200000
@@ -94,7 +94,7 @@ void shutdown_drain_join(struct shutdown_drain *d, struct session *s) {
 /* The reply to a halt says that the data is saved. A failure of the disk ends this wait, and the halt. */
 static bool awaits_sync(struct shutdown_drain *d) {
     struct aof *aof = d->guard->parts.aof;
-    if (!halt_is_requested() || aof->state != AOF_ON || aof_shutdown_obstacle(aof)) return false;
+    if (!shutdown_halt_is_requested() || aof->state != AOF_ON || aof_shutdown_obstacle(aof)) return false;
     if (d->sync_position == 0) d->sync_position = aof->journal.appended;
     journal_ask_sync(&aof->journal, d->sync_position);
     return aof->journal.synced < d->sync_position;

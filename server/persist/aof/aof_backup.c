@@ -10,7 +10,7 @@
 #include "commands/command_ids.h"
 #include "common/base/panic.h"
 #include "server/commands/support/help.h"
-#include "server/exec/halt.h"
+#include "server/exec/connection_halt.h"
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/request/wait.h"
 #include "server/persist/persist.h"

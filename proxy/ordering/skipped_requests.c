@@ -2,19 +2,19 @@
  * or, if it has no client, the others of its slot that have none. Such are the proxy's own requests, as for
  * the hot-key cache, and those of closed clients. No queue orders them, so they go to a side connection at
  * once. */
-#include "proxy/ordering/halts.h"
+#include "proxy/ordering/skipped_requests.h"
 #include "proxy/ordering/detour.h"
 #include "proxy/ordering/redirect.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 
 #define HALTED_ERROR "TRYAGAIN the server has halted the connection. Nothing was executed"
 
-bool halts_is_error(const struct buf *reply) {
+bool skipped_request_is_error(const struct buf *reply) {
     return slice_eq(buf_slice(reply), SLICE("-" HALTED_ERROR "\r\n"));
 }
 
-bool halts_took(const struct request *r) {
-    return r->flags & REQUEST_FAILED && halts_is_error(&r->reply);
+bool skipped_request_has_left(const struct request *r) {
+    return r->flags & REQUEST_FAILED && skipped_request_is_error(&r->reply);
 }
 
 /* A client's command that has timed out is not resent. A command that sets up the connection always is. */
@@ -60,7 +60,7 @@ static void leave(struct backend *b, struct request *r) {
     }
 }
 
-void halts_sort(struct backend *b, struct request *skipped) {
+void skipped_requests_sort(struct backend *b, struct request *skipped) {
     if (b->upstream->in_pool && b->upstream->thread->conf->pool_copies > 1) {
         backend_repeat(b, skipped); /* so that they fail as unsent */
         backend_close(b, "its connection was opened before the pool had copies");

@@ -1,12 +1,12 @@
 /* Two sources know of an orderly stop. The record has the primary's last position, if the sentinels had a
  * majority then, or else its position before they lost that. And each member remembers its own stop, which
  * needs no sentinel. */
-#include "sentinel/failover/hold.h"
+#include "sentinel/failover/failover_hold.h"
 #include "sentinel/failover/rules.h"
 #include "sentinel/record/defaults.h"
 #include <stdlib.h>
 
-struct member_position hold_stop_position(const struct record_group *g, const char *name) {
+struct member_position failover_hold_stop_position(const struct record_group *g, const char *name) {
     struct member_position end = {0};
     const char *note = record_setting(g, name);
     char *rest;
@@ -35,7 +35,8 @@ static bool has_witness(const struct failover *f) {
     return false;
 }
 
-enum failover_hold hold_reason(const struct failover *f, const struct member_position *data, bool is_proven) {
+enum failover_hold failover_hold_reason(const struct failover *f, const struct member_position *data,
+                                        bool is_proven) {
     const struct failover_member *p = &f->members[f->primary];
     if (!f->has_led || f->ends_takeover) return HOLD_NONE;
     /* A quorum will do, unless the primary is back and shows that all folders are old copies. */
@@ -53,7 +54,7 @@ enum failover_hold hold_reason(const struct failover *f, const struct member_pos
     return rule_may_be_outlived(data) && !all_are_back(f) ? HOLD_OUTLIVED : HOLD_NONE;
 }
 
-bool hold_awaits_dropped(const struct failover *f, const struct member_position *data) {
+bool failover_hold_awaits_dropped(const struct failover *f, const struct member_position *data) {
     for (const struct failover_member *m = f->members; m < f->members + f->member_count; m++) {
         if (m->standby || !is_back(m) || m->data.history != HISTORY_DROPPED) continue;
         if (m->data.epoch > f->promotion.epoch) continue; /* written in a group that it was in before */
@@ -62,7 +63,7 @@ bool hold_awaits_dropped(const struct failover *f, const struct member_position 
     return false;
 }
 
-bool hold_may_lack_writes(const struct failover *f, const struct member_position *data) {
+bool failover_hold_may_lack_writes(const struct failover *f, const struct member_position *data) {
     bool has_restarted = data->completeness == DATA_UNCERTAIN || data->history != HISTORY_NONE;
     return has_restarted && f->fence_quorum == 0 && !f->awaits_all && !f->stopped_at.offset &&
            !has_witness(f);
@@ -70,8 +71,8 @@ bool hold_may_lack_writes(const struct failover *f, const struct member_position
 
 /* --- the bounded wait for newer files --- */
 
-uint64_t hold_awaited_offset(const struct record_group *g) {
-    struct member_position awaited = hold_stop_position(g, RECORD_AWAITED);
+uint64_t failover_hold_awaited_offset(const struct record_group *g) {
+    struct member_position awaited = failover_hold_stop_position(g, RECORD_AWAITED);
     return awaited.epoch == g->epoch ? awaited.offset : 0;
 }
 
@@ -81,12 +82,12 @@ static bool has_left_stream(const struct failover *f, const struct failover_memb
     const struct member_position persisted = {.epoch = f->promotion.epoch, .offset = f->last.persisted};
     unsigned index = (unsigned)(m - f->members);
     /* A restarted member stays fenced until it has caught up with a primary. */
-    if (m->state == MEMBER_FENCED && hold_may_lack_writes(f, data)) return true;
+    if (m->state == MEMBER_FENCED && failover_hold_may_lack_writes(f, data)) return true;
     if (f->fence_quorum || f->stopped_at.offset || index == f->primary) return false;
     return persisted.offset && !(f->last.linked >> index & 1) && rule_compare(data, &persisted) < 0;
 }
 
-int64_t hold_boot_wait_us(const struct record_group *g) {
+int64_t failover_hold_boot_wait_us(const struct record_group *g) {
     int64_t ms = record_setting_number(g, "failover-timeout", FAILOVER_TIMEOUT_MS);
     return ms < INT64_MAX / 2000 ? ms * 1000 : INT64_MAX / 2;
 }
@@ -102,8 +103,8 @@ static bool may_have_newer_files(const struct failover *f, unsigned index,
     return m->priority && !(left_earlier && m->offset <= data->offset);
 }
 
-int64_t hold_boot_deadline_us(const struct failover *f, const struct failover_member *chosen,
-                              const struct member_position *data) {
+int64_t failover_hold_boot_deadline_us(const struct failover *f, const struct failover_member *chosen,
+                                       const struct member_position *data) {
     bool is_missing = false, is_loading = false;
     if (!f->has_led || !has_left_stream(f, chosen, data)) return 0;
     for (unsigned i = 0; i < f->member_count; i++) {

@@ -1,6 +1,6 @@
-/* See halt.h. A redirected request of one slot needs no halt, because the later ones of that slot are
- * redirected too. */
-#include "server/exec/halt.h"
+/* See connection_halt.h. A redirected request of one slot needs no halt, because the later ones of that slot
+ * are redirected too. */
+#include "server/exec/connection_halt.h"
 #include "common/commands/keys.h"
 #include "common/protocol/errors.h"
 #include "common/protocol/verbs.h"
@@ -16,7 +16,7 @@ bool exec_halt(struct call *call) {
     return true;
 }
 
-void halt_skip(struct session *s, const struct slice *argv, int argc) {
+void exec_skip_halted(struct session *s, const struct slice *argv, int argc) {
     if (!verb_is(argv, argc, VERB_RESUME) || !slice_is(argv[0], "client")) return;
     s->flags &= ~(uint64_t)SESSION_HALTED;
     resp_ok(&s->reply);
@@ -56,7 +56,7 @@ static bool may_span_slots(const struct call *call) {
     return call->argc > 1 && leaves_slot(call->db, call->spec, call->argv, call->argc, &slot);
 }
 
-bool halt_instead_of(struct call *call, const char *error) {
+bool exec_halt_instead_of(struct call *call, const char *error) {
     if (!exec_may_halt(call->session)) return false;
     struct slice text = slice_of(error);
     bool is_resent =

@@ -6,8 +6,8 @@
  * A request that must be sent again, or would wait long, gets a push in place of its reply. The requests
  * behind it are skipped without a reply until the proxy resumes. So none of them overtakes it, and the proxy
  * knows at once that none has run (proxy/ordering/detour.h). No script can produce that push. */
-#ifndef TORC_EXEC_HALT_H
-#define TORC_EXEC_HALT_H
+#ifndef TORC_EXEC_CONNECTION_HALT_H
+#define TORC_EXEC_CONNECTION_HALT_H
 
 #include "server/keyspace/request/call.h"
 #include "server/keyspace/request/session.h"
@@ -30,8 +30,8 @@ static inline bool exec_halt_wait(struct call *call) {
 
 /* For dispatch: halts instead of this refusal if the proxy would resend the request, and its order matters to
  * several slots. */
-bool halt_instead_of(struct call *call, const char *error);
+bool exec_halt_instead_of(struct call *call, const char *error);
 /* For dispatch: takes a request of a halted session. */
-void halt_skip(struct session *s, const struct slice *argv, int argc);
+void exec_skip_halted(struct session *s, const struct slice *argv, int argc);
 
 #endif

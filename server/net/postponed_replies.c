@@ -11,7 +11,7 @@
 #include "common/base/panic.h"
 #include "common/protocol/verbs.h"
 #include "common/resp/resp_reply.h"
-#include "server/exec/halt.h"
+#include "server/exec/connection_halt.h"
 #include "server/net/net_int.h"
 
 struct needs {

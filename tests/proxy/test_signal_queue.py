@@ -1,4 +1,4 @@
-"""A request that the proxy holds behind earlier writes still runs with its client's user and tracking."""
+"""A request that waits in the proxy's signal queue still runs with its client's user and tracking."""
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -42,7 +42,7 @@ def test_a_tracking_client_is_pipelined_and_its_held_reads_are_tracked(sandbox):
     assert client.take_pushes() == [[b"invalidate", [b"{b}"]]]
 
 
-def test_the_held_requests_of_a_killed_client_do_not_run(sandbox):
+def test_the_queued_requests_of_a_killed_client_do_not_run(sandbox):
     deployment = start(sandbox)
     proxy = deployment.proxy
     proxy.run("SET", "{a}", 1)

@@ -1,5 +1,5 @@
 /* The marker is empty, so it needs no free block. The state belongs to the process. */
-#include "common/service/halt.h"
+#include "common/service/shutdown_halt.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -11,27 +11,28 @@ static struct {
     bool is_requested;     /* atomic */
 } process;
 
-bool halt_is_marked(void) {
+bool shutdown_halt_is_marked(void) {
     return access(process.marker, F_OK) == 0;
 }
 
-bool halt_allows_start(const char *config_file) {
+bool shutdown_halt_allows_start(const char *config_file) {
     if (config_file == NULL) return true;
     snprintf(process.marker, sizeof(process.marker), "%s" HALT_SUFFIX, config_file);
-    if (!halt_is_marked()) return true;
+    if (!shutdown_halt_is_marked()) return true;
     fprintf(stderr,
             "This process was halted, as by 'torc-ctl down --all'. Run 'torc-ctl up', or delete %s.\n",
             process.marker);
     return false;
 }
 
-void halt_forget(const char *config_file) {
+void shutdown_halt_forget(const char *config_file) {
     char marker[PATH_MAX];
     if (config_file && snprintf(marker, sizeof(marker), "%s" HALT_SUFFIX, config_file) < PATH_MAX)
         unlink(marker);
 }
 
-enum halt_command halt_take_command(const struct slice *argv, int argc, struct resp_writer *reply) {
+enum shutdown_halt_command shutdown_halt_take_command(const struct slice *argv, int argc,
+                                                      struct resp_writer *reply) {
     if (argc < 2 || !slice_is(argv[1], "halt")) return HALT_ABSENT;
     bool only_checks = argc == 3 && slice_is(argv[2], "check");
     if (argc > 2 && !only_checks) {
@@ -47,16 +48,16 @@ enum halt_command halt_take_command(const struct slice *argv, int argc, struct r
     return HALT_ANSWERED;
 }
 
-bool halt_is_requested(void) {
+bool shutdown_halt_is_requested(void) {
     return __atomic_load_n(&process.is_requested, __ATOMIC_SEQ_CST);
 }
 
-void halt_cancel(void) {
+void shutdown_halt_cancel(void) {
     __atomic_store_n(&process.is_requested, false, __ATOMIC_SEQ_CST);
 }
 
-int halt_finish(int code) {
-    if (code != 0 || !halt_is_requested()) return code;
+int shutdown_halt_finish(int code) {
+    if (code != 0 || !shutdown_halt_is_requested()) return code;
     int fd = open(process.marker, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
         fprintf(stderr, "Cannot write %s: %s\n", process.marker, strerror(errno));
