@@ -1,6 +1,6 @@
 /* The load is the rate of commands times the mean cost of a command. That cost is the time that the source
- * has measured for its commands, plus Torc's cost of the network. The constants come from the table "How many
- * shards" in docs/reference/performance.md. */
+ * has measured for its commands, plus Torc's cost of the network. The constants suit a slow machine. They are
+ * rounded up from the table "How many shards" in docs/reference/performance.md. */
 #include "ctl/assess/load.h"
 #include "common/base/split.h"
 #include <math.h>

@@ -206,7 +206,7 @@ struct client {
     struct client_order order;
     struct outlet out;
     struct resp_parser parser;
-    struct large_arg *large_arg; /* a reference; large arguments of the current command, newest first */
+    struct large_arg *large_arg; /* refcounted; large arguments of the current command, newest first */
     char *tail;                  /* owned; input that is not dispatched yet */
     size_t tail_pos, tail_len, tail_cap;
     int64_t created_us, active_us;
@@ -223,7 +223,7 @@ struct client {
     } sync;                          /* what it has said with REPLCONF */
     const struct user_entry *user;   /* in the thread's user table; NULL: the proxy's default user */
     const char *user_name;           /* borrowed */
-    struct credentials *credentials; /* a reference; NULL for the proxy's default user */
+    struct credentials *credentials; /* refcounted; NULL for the proxy's default user */
     bool has_internal_login;         /* that user has also given an internal password */
     bool has_logged_in;              /* once, even if a RESET has followed */
     struct client_names names;

@@ -84,7 +84,7 @@ struct proxy_options {
     char *pool_hash_tag;      /* two characters, or none */
     bool pool_auto_eject;
     int pool_failure_limit, pool_retry_ms;
-    struct topology *map; /* a reference; as configured */
+    struct topology *map; /* refcounted; as configured */
     bool map_was_set;     /* by CONFIG SET, since it was loaded */
 };
 

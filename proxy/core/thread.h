@@ -103,7 +103,7 @@ struct thread {
     struct io *io;
     int64_t started_us;               /* on the clock of io_now_us */
     struct logger *log;               /* borrowed */
-    struct proxy_settings *settings;  /* a reference */
+    struct proxy_settings *settings;  /* refcounted */
     const struct proxy_options *conf; /* the options in `settings` */
     struct crew_inbox inbox;
     void *members[CREW_MEMBERS];

@@ -36,7 +36,7 @@ struct parked {
     bool is_private, is_locked;
     bool waits;                     /* waits for a failover, not for the slot's new owner */
     int64_t timeout_at_us;          /* of a blocking command: see blocked_timeout_at_us; 0: it is another */
-    struct credentials *as;         /* a reference; the user that its connection logs in as */
+    struct credentials *as;         /* refcounted; the user that its connection logs in as */
     char at[TOPOLOGY_TEXT_MAX + 1]; /* its destination; "": the slot's owner */
     struct buf text;
 };

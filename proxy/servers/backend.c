@@ -268,7 +268,8 @@ static void complete(struct backend *b) {
         positions_on_reply(b, r);
         again = true;
     }
-    if (likely(b->first_unsettled == NULL)) outlet_done(&b->out, text_end); /* or it may be resent */
+    /* An unsettled request may be resent, so its text stays. */
+    if (likely(b->first_unsettled == NULL)) outlet_done(&b->out, text_end);
     if (unlikely(again)) return;
     r->flags &= (uint16_t)~REQUEST_PASSING;
     request_answer(t, r);

@@ -68,7 +68,7 @@ struct backend {
     struct request *first, *last; /* unanswered requests, in the order of their bytes in `out` */
     struct link dirty, all;       /* in traffic.dirty; in upstream.backends */
     int db;
-    struct credentials *credentials;  /* a reference; the user that it is logged in as. NULL: the proxy's */
+    struct credentials *credentials;  /* refcounted; the user that it is logged in as. NULL: the proxy's */
     int64_t used_us;                  /* last use */
     int64_t extra_us;                 /* that a coordinator has asked for, beyond request-timeout */
     uint64_t conns_id;                /* its set of tracking connections; 0: a common connection */

@@ -44,7 +44,7 @@ struct server_hints {
     struct map by_key;
     struct link queue;
     uint64_t dbs;  /* in which it has had hints since it last had none (hints_db_bit) */
-    bool is_stale; /* counted in hints.stale_servers */
+    bool is_stale; /* refcounted in hints.stale_servers */
     bool warned;   /* the log has said that it reports no run id */
 };
 

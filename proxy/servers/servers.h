@@ -26,7 +26,7 @@ struct map_listener {
 
 struct servers {
     struct thread *thread;
-    const struct topology *map; /* a reference; only ever replaced by a map with a higher epoch */
+    const struct topology *map; /* refcounted; only ever replaced by a map with a higher epoch */
     uint64_t epoch;             /* grows whenever keys may have moved */
     uint64_t settings_epoch;    /* grows whenever an option has changed */
     struct router router;       /* reads the map */

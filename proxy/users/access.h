@@ -18,7 +18,7 @@ struct users;
 struct access {
     struct clients *clients;
     void (*describe)(const struct client *c, struct buf *out); /* formats a CLIENT LIST line */
-    const struct user_table *user_table;                       /* a reference; NULL: not known yet */
+    const struct user_table *user_table;                       /* refcounted; NULL: not known yet */
     struct acl_log refusals;                                   /* this thread's part of ACL LOG */
     struct buf text; /* the error that access_refusal returned last */
     struct map_listener listener;

@@ -34,7 +34,7 @@ struct acl_poller {
     struct clients *clients;
     struct answer *of; /* indexed by shard number */
     unsigned count;
-    const struct user_table *user_table; /* a reference; the latest table, or NULL before the first */
+    const struct user_table *user_table; /* refcounted; the latest table, or NULL before the first */
     struct link queued, in_round;        /* waiters for the next round, and for the running one */
     bool polling, publishing;            /* the two phases of a round; at most one is true */
     bool active; /* set when the users are first needed; polling continues from then on */
@@ -52,7 +52,7 @@ struct acl_poller {
 struct publication {
     struct crew_call call;
     struct acl_poller *acl_poller;
-    const struct user_table *user_table; /* a reference */
+    const struct user_table *user_table; /* refcounted */
 };
 
 static struct thread *thread_of(const struct acl_poller *c) {

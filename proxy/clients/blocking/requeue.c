@@ -84,7 +84,7 @@ static bool build_requeue(uint16_t command, bool from_left, const char *at, cons
 struct push {
     struct retry retry;
     struct thread *thread;
-    struct orphan *orphan; /* a reference during the first try; may be NULL */
+    struct orphan *orphan; /* refcounted during the first try; may be NULL */
     struct slice *words;   /* owned */
     int count, db;
     unsigned tries;

@@ -53,7 +53,7 @@ enum report { REPORT_ENTERS, REPORT_FOUND_NOTHING, REPORT_LEAVES, REPORT_SERVED 
 struct message {
     struct crew_call call;
     struct link link;      /* in the outbox */
-    struct ticket *ticket; /* a reference */
+    struct ticket *ticket; /* refcounted */
     enum report report;    /* to the first thread */
     enum wait_event event; /* from it */
     struct buf error;

@@ -23,7 +23,7 @@ struct member {
     struct request *whole;
     void (*done)(void *owner, struct buf *reply); /* NULL: `whole` is answered here */
     void *owner;
-    struct credentials *as; /* a reference */
+    struct credentials *as; /* refcounted */
     bool is_multi;
     unsigned commands; /* known once it has been considered for joining */
     size_t len;

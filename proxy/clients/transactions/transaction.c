@@ -50,7 +50,7 @@ struct transaction {
     int db;
     uint8_t proto;
     uint64_t conns_id;
-    struct credentials *as; /* a reference; the server judges again what EXEC runs */
+    struct credentials *as; /* refcounted; the server judges again what EXEC runs */
     size_t watched_keys;    /* as WATCH has named them, also twice */
     unsigned count, needless_selects, tries;
     struct buf texts, queued; /* the commands' bytes, and of each a struct queued */

@@ -12,7 +12,7 @@
 struct shard_wait {
     struct retry retry;
     struct request *part;   /* keeps REQUEST_SENT, so that it is not freed */
-    struct credentials *as; /* a reference */
+    struct credentials *as; /* refcounted */
     struct buf text;
     unsigned tries;
     bool is_private;

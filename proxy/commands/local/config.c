@@ -88,7 +88,7 @@ struct job {
     struct buf reply;             /* what the config context said */
     struct buf map;               /* and of the map's options */
     bool remaps;                  /* the map is another one */
-    struct proxy_settings *fresh; /* a reference; NULL: nothing changed */
+    struct proxy_settings *fresh; /* refcounted; NULL: nothing changed */
 };
 
 static void job_free(struct job *job) {

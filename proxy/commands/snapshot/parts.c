@@ -33,7 +33,7 @@ struct part {
 
 struct parts {
     struct thread *thread;
-    const struct topology *map; /* a reference */
+    const struct topology *map; /* refcounted */
     enum parts_state state;
     char hold_ms[16], error[512];
     unsigned unanswered;

@@ -6,13 +6,13 @@
 
 struct round {
     struct crew_call call;
-    const struct topology *map; /* a reference */
+    const struct topology *map; /* refcounted */
     struct publisher *publisher;
 };
 
 struct publisher {
     struct servers *servers;      /* of the first thread */
-    const struct topology *map;   /* a reference; the latest map */
+    const struct topology *map;   /* refcounted; the latest map */
     struct link queued, in_round; /* proposals for the next round, and those of the running one */
     bool round_running;
     struct io_waker waker;

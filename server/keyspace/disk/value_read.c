@@ -21,7 +21,7 @@ struct assembly {
     struct disk *disk;
     struct record_read *whole;
     struct long_string *string;
-    struct heap_string *source; /* held: the bytes, if they had not left yet; or NULL */
+    struct heap_string *source; /* refcounted: the bytes, if they had not left yet; or NULL */
     struct entry *value;        /* owned, until it is taken */
     char *bytes;                /* of that value */
     size_t length, booked_bytes;

@@ -81,7 +81,7 @@ struct compression {
     int64_t trained_us;
     uint64_t sampled_databases; /* as in struct survey */
     bool swept;                 /* all keys were visited since it was trained */
-    struct dictionary *dictionaries[COMPRESSION_DICTIONARIES_MAX]; /* held */
+    struct dictionary *dictionaries[COMPRESSION_DICTIONARIES_MAX]; /* refcounted */
     size_t dictionary_count;
 
     /* While keys are loaded and memory is short. */
