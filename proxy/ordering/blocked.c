@@ -88,7 +88,7 @@ void blocked_resume_text(struct backend *b, const struct request *r, struct buf 
     buf_deinit(&sent);
 }
 
-/* Only its server knows what TS.READ replies at a timeout. */
+/* The proxy never times out TS.READ, because only the server knows what it replies at a timeout. */
 int64_t blocked_timeout_at_us(const struct thread *t, const struct command_spec *spec, struct slice text) {
     int count;
     struct slice *words = spec->id == CMD_TS_READ ? NULL : blocked_split_words(text, &count);
@@ -129,7 +129,8 @@ bool blocked_pops(const struct command_spec *spec) {
     }
 }
 
-/* A server with receipts pushes the position as soon as the command waits. */
+/* A server that supports receipts pushes the explicit position as soon as the command blocks, so the position
+ * is lost only with other servers. */
 bool blocked_has_lost_position(struct backend *b, const struct request *r) {
     struct buf sent = {0};
     int count = 0;

@@ -10,17 +10,18 @@
  * In an XREAD, `$` is replaced by the id that it meant when the command began to wait. */
 void blocked_resume_text(struct backend *b, const struct request *r, struct buf *out);
 
-/* When a command that begins to wait now times out; INT64_MAX: never. */
+/* The time at which the command in `text` times out if it starts to block now; INT64_MAX: never. */
 int64_t blocked_timeout_at_us(const struct thread *t, const struct command_spec *spec, struct slice text);
-/* Replaces its timeout with what is left until then. */
+/* Replaces the timeout of the command in `text` with the time left until `timeout_at_us`. */
 void blocked_limit_text(const struct thread *t, const struct command_spec *spec, struct buf *text,
                         int64_t timeout_at_us);
-/* Answers a client's request as a server does at its timeout. */
+/* Answers a blocking command with the null reply that a server sends at a timeout. */
 void blocked_time_out(struct thread *t, struct request *r);
 /* Whether the command only pops, so that its element can be put back. Its reply must be buffered whole. */
 bool blocked_pops(const struct command_spec *spec);
 
-/* Whether `r` reads from the end of a stream or series, whose position was lost with the server of `b`. */
+/* Whether `r` reads a stream or series from `$` or `+`, and only the lost server of `b` knew which position
+ * that meant. */
 bool blocked_has_lost_position(struct backend *b, const struct request *r);
 
 /* Returns the words of a command or push, which point into `text`, or NULL if it is malformed. The caller

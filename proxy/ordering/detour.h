@@ -25,7 +25,7 @@ bool detour_is_possible(const struct client *c, int64_t place, const struct cred
 /* Here and below, `whole` is a request in a client's queue; its client may have left. From now on, it and the
  * later ones are resent only through detour_wait. */
 void detour_begin(const struct request *whole);
-/* The same, but those that are on a side connection already must wait for another turn. */
+/* Like detour_begin, but requests that are already on a side connection must also wait for a new turn. */
 void detour_begin_anew(const struct request *whole);
 /* Begins a detour if `whole`, which is going to be resent, is pipelined and has several slots. */
 void detour_begin_if_spanning(const struct request *whole);

@@ -6,10 +6,11 @@
 
 #define DRIFT_DIVISOR 32 /* as for leases, a server's clock may run about 3 % faster than the proxy's */
 
-/* Release 0.5.0 refuses a name for a script. A request to a coordinator has no client to look at. */
+/* Whether `r` gets a name. A script gets none, because release 0.5.0 refuses that. A request without a client
+ * gets one only on a coordinator's connection, where requests have no client's queue to check. */
 static bool takes_name(const struct backend *b, const struct request *r) {
     const struct request *whole = request_whole(r);
-    if (!(*b->upstream->traffic->map)->has_replicas) return false; /* the receipt would end with its server */
+    if (!(*b->upstream->traffic->map)->has_replicas) return false; /* a receipt dies with its server */
     if (whole->flags & REQUEST_RUNS_SCRIPT || (whole->spec && whole->spec->acl & ACL_SCRIPTING)) return false;
     if (whole->client ? whole->client->first != whole : b->kind != BACKEND_COORDINATING) return false;
     return r->begins_whole || (r == whole && r->spec && r->spec->flags & COMMAND_WRITE);
@@ -20,8 +21,8 @@ void old_receipts_format(const struct backend *b, const struct request *r, char 
              backend_is_private(b) ? 0 : (uint64_t)request_whole(r)->client->id, r->old_number);
 }
 
-/* The verb counts as a part of `r`, so that a halt never puts it before another request (skipped_requests.c).
- */
+/* The VERB_NAME command is made a part of `r`, so that a halt cannot separate the two and leave the name in
+ * front of another request (skipped_requests.c). */
 void old_receipts_name(struct backend *b, struct request *r) {
     if (r->name || !takes_name(b, r)) return;
     struct request *verb = request_new(b->upstream->thread, NULL, request_ignore, NULL);
@@ -30,7 +31,7 @@ void old_receipts_name(struct backend *b, struct request *r) {
     verb->place = r->place;
     r->old_number = b->requests + 1;
     r->old_sender = (uint32_t)b->sender;
-    r->piece = NULL; /* half a reply could not be taken back */
+    r->piece = NULL; /* buffer the reply: a half-forwarded one cannot be recovered */
     old_receipts_format(b, r, name);
     b->upstream->own_requests++;
     backend_send_words(b, verb, VERB_ARGV(VERB_NAME, slice_of(name)), VERB_ARGC);
@@ -41,7 +42,7 @@ bool old_receipts_cover(const struct backend *b, const struct request *r) {
            (request_whole(r)->client || backend_is_private(b));
 }
 
-/* The server says for how many microseconds it has kept every receipt. */
+/* An ABSENT reply says for how many microseconds back the server's receipts are complete. */
 bool old_receipts_prove_absence(struct slice answer, int64_t age_ms) {
     size_t start = 1 + strlen(verb_specs[VERB_RECEIPT].answer);
     int64_t complete_us;

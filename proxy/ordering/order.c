@@ -1,4 +1,5 @@
-/* See order.h. Footprints are summed and not kept, so the rule costs the same for any length of queue. */
+/* See order.h. The footprints of a client's requests are merged into one struct flight, so the rule costs the
+ * same for any length of queue. */
 #include "proxy/ordering/order.h"
 #include "common/base/panic.h"
 
@@ -9,9 +10,9 @@ static const struct {
     bool is_serial;    /* and runs after all of them, whatever its shard */
 } connections[] = {
     [VIA_SHARED] = {true, false},   [VIA_OTHER] = {false, false},
-    [VIA_ALL] = {false, false},     /* it would arrive before a request that is redirected or halted */
-    [VIA_SIDE] = {false, false},    /* requests are resent in their turn */
-    [VIA_PRIVATE] = {false, false}, /* its state must be known */
+    [VIA_ALL] = {false, false},     /* a later request could overtake a redirected or halted one */
+    [VIA_SIDE] = {false, false},    /* a detour resends its requests in turns */
+    [VIA_PRIVATE] = {false, false}, /* the connection's state must be known first */
     [VIA_BATCH] = {true, true},     [VIA_REPEATED] = {false, false},
 };
 

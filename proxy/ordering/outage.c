@@ -53,7 +53,7 @@ static void visit_key(void *search, const struct command_spec *spec, struct slic
     s->has_found = s->has_found || outage_is_awaited(s->thread, key);
 }
 
-/* The empty name lets `*` match a command without keys. */
+/* A command is also matched under the empty name, so that the pattern `*` covers commands without keys. */
 static void visit_command(void *search, const struct command_words *command, size_t len) {
     bool has_channel = command->spec->route_kind == ROUTE_KIND_CHANNEL && command->argc > 1;
     visit_key(search, command->spec, has_channel ? command->argv[1] : SLICE(""));
@@ -69,7 +69,8 @@ bool outage_awaits_any(const struct client *c, struct slice text) {
 
 /* --- the rule --- */
 
-/* A client's input waits behind its requests, so its wait counts from the first of them. */
+/* A client's unread commands have waited behind its earlier requests, so their wait counts from when the
+ * client first met the outage. */
 static int64_t start_of_wait_us(const struct client *c, const struct upstream *u, int64_t since_us) {
     if (c && c->outage_since_us && u && u->down_since_us)
         since_us = MIN(since_us, MAX(c->outage_since_us, u->down_since_us));

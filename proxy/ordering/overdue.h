@@ -23,7 +23,8 @@ struct overdue_route {
 
 /* Needs c->overdue, and frees it if all are answered. */
 bool overdue_would_be_overtaken(struct client *c, struct overdue_route route);
-/* Has the client's WAIT_OVERDUE end in a moment. Returns false if it has waited long enough. */
+/* Sets a timer that soon ends the client's WAIT_OVERDUE. Returns false instead if the client has already
+ * waited for request-timeout. */
 bool overdue_pause(struct client *c);
 void overdue_leave(struct client *c);
 

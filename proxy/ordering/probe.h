@@ -14,7 +14,7 @@
  * the old server's last MOVED, for request 4, can make 4 the probe before the new server has rejected 2
  * and 3. Then 2 takes over, and 4 waits. Age is request.serial.
  *
- * In a deployment with one shard, read "shard" for "slot". */
+ * In a deployment with one shard, all slots share one probe. */
 #ifndef TORC_PROXY_PROBE_H
 #define TORC_PROXY_PROBE_H
 

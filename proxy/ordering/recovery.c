@@ -12,7 +12,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#define UNANSWERED_POP_US 600000000 /* for so long, its element can be put back */
+#define UNANSWERED_POP_US 600000000 /* how long to ask about a pop whose client no longer waits */
 #define COLLECTED_BYTES   16384     /* a longer reply is worth passing on without a copy */
 
 struct inquiry {
@@ -68,7 +68,7 @@ static void give_up(struct inquiry *q) {
     finish(q, false);
 }
 
-/* A receipt has all that the server wrote for the request, which may include pushes. */
+/* A receipt holds all of the server's output for the request, so pushes before the reply are skipped. */
 static void take_reply(struct inquiry *q, struct slice receipt) {
     struct request *r = q->of.request;
     const char *at = receipt.ptr, *end = at + receipt.len, *start;
@@ -118,8 +118,9 @@ static void on_answer(struct request *answer) {
 
 /* --- asking --- */
 
-/* A pop ends at its own timeout, and its inquiry goes on. Any other blocking command may have moved an
- * element that could not be put back, so its client waits. */
+/* Whether the inquiry about a blocking command goes on. A pop is answered at its own timeout, while the
+ * inquiry continues. Any other blocking command may have moved an element that cannot be put back, so its
+ * client waits for the outcome. */
 static bool blocking_waits(struct inquiry *q) {
     struct request *r = q->of.request;
     int64_t now_us = io_now_us(q->thread->io);
@@ -145,8 +146,8 @@ static bool across_waits(struct inquiry *q) {
     return (blocks || outage_awaits_any(whole->client, q->of.text)) && !outage_drops(whole);
 }
 
-/* The request of a client that has left is still asked about, so that it cannot run after the client's retry.
- */
+/* Whether the inquiry goes on. It does so even after the client has disconnected, because it fences the
+ * request, which could otherwise run after the client's own retry. */
 static bool may_wait(struct inquiry *q, const struct upstream *u) {
     struct thread *t = q->thread;
     if (q->of.timeout_at_us && t->conf->set_timeout_ms == 0) return !t->closing && blocking_waits(q);
@@ -191,7 +192,8 @@ bool recovery_is_possible(const struct backend *b, const struct request *r) {
     return was_sent(b, r) ? b->understands[VERB_SENDER] || old_receipts_cover(b, r) : r->name != NULL;
 }
 
-/* After UNCONFIRMED the request has ended, so its connection needs no fence. */
+/* Names `r` for the inquiry. Only a lost connection must be fenced: after UNCONFIRMED, the request has
+ * already ended at the server. */
 static void give_name(const struct backend *b, struct request *r) {
     const struct thread *t = b->upstream->thread;
     if (r->name == NULL) {

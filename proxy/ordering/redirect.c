@@ -20,7 +20,7 @@
 
 #define HOPS_MAX    5        /* redirects that are followed without a pause */
 #define REPLACED_US 3000000  /* how much later than the proxy a server may learn of a failover */
-#define SETTLED_US  10000000 /* a repeat that has blocked this long has outlasted its failover */
+#define SETTLED_US  10000000 /* a resent command that blocks this long has outlasted the failover */
 #define BLOCKED_US  100000   /* a blocking command that took this long has waited at its rightful server */
 
 /* A request that waits to be resent. It is in no backend's queue, but keeps REQUEST_SENT so that it is not
@@ -35,7 +35,7 @@ struct parked {
     uint8_t proto;
     bool is_private, is_locked;
     bool waits;                     /* waits for a failover, not for the slot's new owner */
-    int64_t timeout_at_us;          /* of a blocking command: see blocked_timeout_at_us; 0: it is another */
+    int64_t timeout_at_us;          /* see blocked_timeout_at_us; 0: the command does not block */
     struct credentials *as;         /* refcounted; the user that its connection logs in as */
     char at[TOPOLOGY_TEXT_MAX + 1]; /* its destination; "": the slot's owner */
     struct buf text;
@@ -115,8 +115,9 @@ static void fail_down(struct thread *t, struct request *r, uint16_t slot, const 
         request_fail(t, r, "%s", upstream_refusal(to, text));
 }
 
-/* Whether `r` may be a long command, and is its client's only request. Such a request is never the probe,
- * because other clients would wait for it. The sentinels' record names the new owner anyway. */
+/* Whether `r` may be a slow command, and is its client's only request. Such a request is never the probe,
+ * because other clients would wait for it. The proxy learns the new owner from the sentinels' record
+ * anyway. */
 static bool travels_apart(const struct request *r, uint64_t conns_id) {
     const struct client *c = r->client;
     if (c == NULL || c->first != r || r->next || c->overdue || !conns_are_side(conns_id)) return false;
@@ -153,7 +154,8 @@ static void parked_free(struct parked *p) {
     mem_free_sized(p, sizeof(*p));
 }
 
-/* While its pop is parked, a client does not count as blocked, so its disconnect has not closed it yet. */
+/* Closes a client that has disconnected while its blocking command was parked. A parked command does not
+ * count as blocked, so the disconnect itself has not closed the client. */
 static void close_if_departed(const struct parked *p) {
     struct client *c = p->request->client;
     if (p->is_private && p->waits && c && client_has_left(c)) client_close(c, false);
@@ -164,7 +166,8 @@ static void stop_probing(struct thread *t, struct request *r) {
     r->flags &= (uint16_t) ~(REQUEST_PROBES | REQUEST_LEARNS_OWNER);
 }
 
-/* Returns false if the request has gone to wait in a detour. */
+/* Sets *late if the parked request has waited too long. Returns false if the request now waits in a detour
+ * instead. */
 static bool judge_wait(struct thread *t, struct parked *p, const struct upstream *owner, bool *late) {
     struct request *r = p->request, *whole = r->whole ? r->whole : r;
     if (p->timeout_at_us && p->waits && t->conf->set_timeout_ms == 0) r->moved_us = io_now_us(t->io);
@@ -368,7 +371,8 @@ bool redirect_refused(struct backend *b, struct request *r) {
     if (backend_blocks(b, r) && io_now_us(t->io) - r->sent_us > BLOCKED_US) {
         r->moved_us = 0; /* earlier redirects belong to an earlier change */
         r->redirects = 0;
-        /* The slot's next owner may be too young to know that the first attempt has not run. */
+        /* Resend the command as a new request: the receipts of the slot's next owner may not reach back far
+         * enough to prove that the first attempt has not run. */
         if (io_now_us(t->io) - r->sent_us > SETTLED_US && request_has_error(r, ERROR_MOVED))
             request_forget_name(r);
     }
@@ -479,7 +483,8 @@ void redirect_park_blocking(const struct client *c, struct request *r, struct sl
     retry_alone(c->thread, p);
 }
 
-/* The private connection kept the client's later commands waiting. It may be lost, so `r` now runs alone. */
+/* Retries a blocking command at the shard's next primary. Its private connection has held back the client's
+ * later commands, but may be lost now. So REQUEST_RUNS_ALONE holds them back instead. */
 static bool block_at_next_primary(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     if (!backend_blocks(b, r) || r->client == NULL) return false;
@@ -559,8 +564,8 @@ static void on_recovered(struct thread *t, struct request *r, bool may_resend, v
     parked_free(p);
 }
 
-/* Takes over a request whose reply was lost or is UNCONFIRMED. It stops being a probe, because a recovered
- * reply does not come from the address that it was trying. */
+/* Takes over a request whose reply was lost or is UNCONFIRMED. The request stops being a probe, because a
+ * recovered reply does not come from the address that the probe was trying. */
 static bool recovers(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     if (!recovery_is_possible(b, r) || !redirect_may_wait(t->members[CREW_SERVERS], r->place)) return false;
@@ -580,14 +585,16 @@ static bool recovers(struct backend *b, struct request *r) {
     return true;
 }
 
-/* A pop that was sent needs a receipt instead, or its client would never learn of an element that it took. */
+/* Retries a blocking command whose connection was lost, if it was not sent or only reads. A pop that was sent
+ * needs an inquiry instead (recovery.h), because it may have taken an element. */
 static bool blocks_again(struct backend *b, struct request *r) {
     if (!backend_blocks(b, r) || r->flags & REQUEST_PASSING) return false;
     if (r->client == NULL || r->client->flags & CLIENT_CLOSED) return false;
     if (!b->retired && blocked_has_lost_position(b, r)) return false;
     if (r->text_at < b->out.given) {
         if (!(r->spec->flags & COMMAND_READONLY) || r->reply.len) return false;
-        /* The repeated command may be what ends each connection. */
+        /* Stop if a resent command fails again at once: the command itself may be what breaks each
+         * connection. */
         if (r->moved_us && io_now_us(b->upstream->thread->io) - r->sent_us <= BLOCKED_US) return false;
     }
     if (r->text_at < b->out.given || b->upstream->thread->conf->set_timeout_ms == 0) r->moved_us = 0;
@@ -601,7 +608,9 @@ static bool may_read_again(const struct backend *b, struct request *r) {
     return !(r->flags & REQUEST_PASSING) && !recovery_may_be_passed(r) && ++r->losses < REQUEST_LOSSES_MAX;
 }
 
-/* A read of a former primary must keep its place among the writes of its client, which are being resent. */
+/* Tries to send a read to another server. A read that was sent to a former primary is excluded if its client
+ * has writes in flight or is in a detour, because it must keep its order among the requests that are
+ * resent. */
 static bool may_ask_other(struct backend *b, struct request *r) {
     const struct client *c = request_whole(r)->client;
     bool has_order =

@@ -22,7 +22,7 @@ bool redirect_explain_crossslot(const struct servers *s, struct buf *reply);
 bool redirect_may_wait(const struct servers *s, uint32_t place);
 /* Parks `r`, a request of `c` with a place, until its shard has a primary. `text`, its bytes, is copied. */
 void redirect_park(const struct client *c, struct request *r, struct slice text);
-/* The same for a command that may block. */
+/* Like redirect_park, for a blocking command. */
 void redirect_park_blocking(const struct client *c, struct request *r, struct slice text);
 
 /* Parks `r`, which `b` has not run, until its turn in its client's detour (detour.h). */

@@ -1,5 +1,5 @@
-/* See signal_queue.h. In each turn with replies, the rule of order.h is applied again to what is still
- * unanswered. */
+/* See signal_queue.h. In each turn in which the client gets replies, its queued requests are checked against
+ * its unanswered ones, by the rule of order.h. */
 #include "proxy/ordering/signal_queue.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
@@ -12,8 +12,8 @@
 #include "proxy/ordering/scripts.h"
 
 #define ALTERNATIONS_MAX 8
-#define FEW_SIGNALS      4  /* each may cost a round trip */
-#define STAYS_IN_ROW_MAX 32 /* then a walk ends, or a long chain of signals would take quadratic time */
+#define FEW_SIGNALS      4  /* so many signals keep the exact order, at up to a round trip each */
+#define STAYS_IN_ROW_MAX 32 /* take_due stops after so many waiting requests, to avoid quadratic time */
 
 struct queued_request {
     struct link link;
@@ -29,8 +29,8 @@ struct queued_request {
 };
 
 struct alternation {
-    uint64_t signal; /* the latest kind */
-    uint64_t kinds;  /* all so far */
+    uint64_t signal; /* the kind of the latest signal */
+    uint64_t kinds;  /* the kinds of all signals so far */
     unsigned changes;
 };
 
@@ -43,8 +43,8 @@ struct summary {
 
 struct signal_queue {
     struct link requests; /* in the order of the client's queue; never empty */
-    struct summary all;   /* may include some that have left */
-    uint64_t signals;     /* how many were added */
+    struct summary all;   /* may include requests that have left the queue */
+    uint64_t signals;     /* the number of signals added so far */
     uint64_t deleted_key; /* the hash of the latest deletion's key */
     struct alternation alternation, before_last;
 };
@@ -97,8 +97,9 @@ static void note_replacement(struct signal_queue *queue, const struct request *r
     last->footprint.overlaps &= ~EFFECTS_WRITES;
 }
 
-/* In a long alternation, the kinds of signal leave in the order of enum effect. The first of each kind
- * still waits for all writes, and so keeps the others behind what came before the alternation. */
+/* If a pipeline keeps switching between kinds of signal, a signal stops waiting for the kinds that follow its
+ * own in enum effect. The first signal of each kind still waits for all writes, and so keeps the later ones
+ * of its kind behind the writes that preceded the switching. */
 static void limit_alternation(struct signal_queue *queue, struct footprint *f) {
     uint64_t signal = f->effects & EFFECTS_SIGNALS;
     if (signal == 0) return;
@@ -137,7 +138,7 @@ static struct queued_request *append(struct request *whole, const struct footpri
     }
     limit_alternation(c->signal_queue, &q->footprint);
     bool is_signal = f->overlaps & EFFECT(WRITE) || f->effects & EFFECT(SELECT);
-    if (is_signal && c->signal_queue->signals++ == FEW_SIGNALS) client_wake(c); /* others may pass now */
+    if (is_signal && c->signal_queue->signals++ == FEW_SIGNALS) client_wake(c); /* requests may now pass */
     return q;
 }
 
@@ -173,7 +174,7 @@ void signal_queue_add_owned(struct request *whole, const struct footprint *f, si
     q->owner = owner;
 }
 
-/* The placeholder has an empty reply. */
+/* The placeholder that stands for SELECT in the client's queue adds nothing to the output. */
 static void end_select(void *placeholder, const char *error) {
     struct request *r = placeholder;
     deferred_finish(r->owner, r);
@@ -240,9 +241,8 @@ static bool must_stay(const struct client *c, const struct queued_request *q, co
 }
 
 /* Moves the queued requests whose turn has come to `due`. During a redirect, a queued request waits for all
- * that were sent before it. One with several slots then runs alone, because they may be on different shards
- * now.
- */
+ * requests that were sent before it. A request with several slots then runs alone, because its slots may be
+ * on different shards by now. */
 static void take_due(struct client *c, struct link *due) {
     struct signal_queue *queue = c->signal_queue;
     bool is_settled = order_via(c) == VIA_SHARED && c->clients->probes->count == 0, is_stopped = false;

@@ -14,7 +14,7 @@
 #define REVIEW_US        100000
 #define SLOW_US          20000 /* a client may give up on a request of this age */
 #define SLOW_LASTS_US    1000000
-#define NOTED_BYTES_MAX  8192 /* more slots count as all */
+#define NOTED_BYTES_MAX  8192 /* a client that fills this buffer reserves all slots */
 #define ANY_SLOT         SLOTS_COUNT
 #define MESSAGE_SLOT     0  /* stands for all channels */
 #define LINE_MAX_CLIENTS 16 /* see oldest_in_the_way */
@@ -30,21 +30,21 @@ struct reservations {
     pthread_mutex_t mutex;
     struct link all; /* oldest first */
     uint64_t last_number;
-    unsigned of_slot[SLOTS_COUNT]; /* atomic: how many have it. Spares most commands the mutex */
+    unsigned of_slot[SLOTS_COUNT]; /* atomic: reservations per slot; spares most commands the mutex */
 };
 
 struct greeting {
     struct crew_call call;
-    struct client *client; /* NULL: it has closed */
+    struct client *client; /* NULL: the client has closed */
 };
 
 struct abandonment {
     struct client *client;
     struct io_timer poll, review;
-    uint64_t awaited; /* the number of the reservation that it last waited for; 0: none */
+    uint64_t awaited; /* the number of the reservation that the client last waited for; 0: none */
     int64_t awaited_since_us, reserved_us;
     struct reservation *reservation; /* owned; NULL: none */
-    struct greeting *greeting;       /* NULL unless it is under way */
+    struct greeting *greeting;       /* NULL unless the client waits in abandoned_greet */
 };
 
 static struct reservations *reservations_of(struct crew *crew) {
@@ -92,8 +92,8 @@ static bool may_still_write(const struct client *c) {
     return c->wait != WAIT_NONE;
 }
 
-/* A client whose replies pile up has closed only its sending side. Other clients must not wait until it
- * reads. */
+/* Ends a reservation that is no longer needed, or too old. A client whose replies pile up has closed only its
+ * sending side, and other clients must not wait until it reads them. */
 static void on_review(struct io_timer *timer) {
     struct abandonment *a = LIST_OWNER(timer, struct abandonment, review);
     const struct client *c = a->client;
@@ -195,7 +195,7 @@ static void note_unfinished(struct client *c) {
         if (is_unfinished_write(r) && r->place < SLOTS_COUNT)
             abandoned_note_place(c, is_message(r->spec) ? MESSAGE_SLOT : r->place);
     if (!c->wait || client_needs_auth(c)) return;
-    if (c->large_arg) /* its input is not in one piece */
+    if (c->large_arg) /* the input is not contiguous, so it cannot be parsed here */
         abandoned_note_place(c, ANY_SLOT);
     else
         note_input(c);
@@ -235,9 +235,9 @@ void abandoned_reserve(struct client *c) {
 
 /* --- later commands --- */
 
-/* The number of the oldest reservation that the client must wait for, or 0. In a long line, closed clients
- * that wait do not wait for each other. Clients that send one write and close at once could otherwise arrive
- * faster than the line is served. */
+/* The number of the oldest reservation that the client must wait for, or 0. If a slot has more than
+ * LINE_MAX_CLIENTS reservations, a closed client does not wait for other closed clients that have had to
+ * wait. Otherwise clients that send one write and close at once could arrive faster than they are served. */
 static uint64_t oldest_in_the_way(struct client *c, uint32_t slot) {
     struct crew *crew = c->thread->crew;
     struct reservations *all = reservations_of(crew);

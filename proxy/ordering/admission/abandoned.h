@@ -1,12 +1,12 @@
-/* A client gives up, closes its connection, and goes on over another one. Its abandoned writes must not undo
- * the later ones. So a client that ends its input reserves the slots that it has yet to write, for all
- * threads:
+/* An application may give up on a request, close its connection, and go on over a new one. The writes that it
+ * has abandoned must not overwrite its later writes. So a client that closes its connection reserves, across
+ * all threads, the slots that it has yet to write:
  *
  *      old connection   EXEC . . . closes ─► reserves its slots . . . . . answered ─► ends the reservation
  *      new connection                                DEL ─► WAIT_ABANDONED . . . . . . . ─► sent
  *
- * Reservations are numbered. A command waits only for those older than itself, so it neither starves nor
- * deadlocks. A hashing pool has none. */
+ * Reservations are numbered. A command waits only for reservations that are older than itself, so it neither
+ * starves nor deadlocks. A hashing pool has no reservations. */
 #ifndef TORC_PROXY_ABANDONED_H
 #define TORC_PROXY_ABANDONED_H
 
@@ -15,10 +15,12 @@
 static inline bool abandoned_exist(const struct thread *t) {
     return unlikely(__atomic_load_n(&t->crew->reservation_count, __ATOMIC_ACQUIRE) != 0);
 }
-/* Whether the command must wait. If so, the client's WAIT_ABANDONED ends in a moment, for another try. */
+/* Whether the command must wait for a reservation. If so, a timer soon ends the client's WAIT_ABANDONED, and
+ * the command is tried again. */
 bool abandoned_precede(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc);
 
-/* These note the slots of a write whose request will not show them, because it has several or is in MULTI. */
+/* These two record the slots of a write for which request.place is not enough, because the write has several
+ * slots or is inside MULTI. */
 void abandoned_note_place(struct client *c, uint32_t place);
 void abandoned_note_keys(struct client *c, const struct command_spec *spec, const struct slice *argv,
                          int argc);

@@ -26,8 +26,9 @@ static bool reaches_other_shards(const struct client *c) {
     return topology_is_deployment(c->servers->map) && topology_shards(c->servers->map) > 1;
 }
 
-/* One shard needs this too: a former primary of 0.5.0 relays a PUBLISH, but redirects the script before it.
- */
+/* Whether messages must be kept in order with scripts and transactions. That is needed even with one shard,
+ * if it has replicas: a former primary of release 0.5.0 relays a PUBLISH, but redirects the script before
+ * it. */
 static bool orders_messages(const struct client *c) {
     const struct topology *map = c->servers->map;
     return subscriptions_are_ordered(c->servers) && (map->shard_count != 1 || map->shards[0].replica_count);
@@ -39,7 +40,8 @@ static uint64_t item_of_digest(struct slice digest) {
     return digest.len < 2 ? 0 : order_item((digest.ptr[0] & 15u) * 7 + (digest.ptr[1] & 15u));
 }
 
-/* A client that has never used a digest is spared the hashing. */
+/* The effect bit of the script with this body. For a client that has never used EVALSHA, all bits are
+ * returned, which saves computing the SHA-1. */
 static uint64_t items_of_text(const struct client *c, struct slice text) {
     char digest[SHA1_HEX_CHARS + 1];
     if (!c->order.names_digests) return EFFECTS_ITEMS;
@@ -66,7 +68,8 @@ static bool keeps_to_keys(struct client *c, const struct command_spec *spec, str
     return traits & SCRIPT_KEEPS_TO_KEYS;
 }
 
-/* A function counts as a script whose text is that of all libraries. */
+/* Whether the script may publish. For FCALL, the code of all function libraries counts as the script's
+ * body. */
 static bool may_publish(struct client *c, unsigned id, const struct slice *argv, int argc, int32_t slot) {
     for (int i = 3; i < argc; i++)
         if (slice_is(argv[i], "publish") || slice_is(argv[i], "spublish")) return true;
@@ -109,7 +112,9 @@ static uint64_t linked_effect(const struct command_spec *spec, const struct slic
     return spec->id == CMD_TS_INFO ? EFFECT(LINKED_READ) : 0;
 }
 
-/* Commands that add samples stay pipelined, and so do other commands for the series of the latest sample. */
+/* A compaction rule lets a command reach a series that it does not name. Commands that add samples do not
+ * wait for each other. Nor does a command wait for them if its key is the series that got the latest
+ * sample. */
 static void add_series(struct footprint *f, struct client *c, const struct command_spec *spec,
                        const struct slice *argv, int argc) {
     if (spec->across->unnamed == UNNAMED_LINKED && reaches_other_shards(c))
@@ -180,7 +185,8 @@ static __attribute__((noinline)) void add_unusual(struct footprint *f, struct cl
     }
 }
 
-/* Programs often trim each key that they have pushed to, and the next push does not announce that. */
+/* Makes a signal wait for earlier writes. Pushes, scripts and transactions do not wait for trims: programs
+ * often trim each key that they have pushed to, and the next push does not announce that trim. */
 static void add_signal(struct footprint *f, const struct client *c, const struct command_spec *spec) {
     enum command_signal signal = command_signals[spec->id];
     f->effects = order_write_effect(spec);
