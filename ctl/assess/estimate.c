@@ -79,8 +79,8 @@ static uint64_t bytes_of_slot_tables(const struct estimate *e, uint64_t keys) {
     return (uint64_t)(e->slot_tables * bytes / 3);
 }
 
-/* With `string-compression auto`, restricted users can end compression. The prediction assumes that they do.
- */
+/* With `string-compression auto`, ACL users with key patterns can prevent compression. If the source has such
+ * a user, the prediction assumes no compression. */
 static bool may_compress(const struct assessment *a) {
     const char *setting = options_value(a, "string-compression");
     return setting ? strcmp(setting, "yes") == 0 : a->items[REMARK_RESTRICTED_USERS].count == 0;

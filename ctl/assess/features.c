@@ -26,7 +26,8 @@ static enum remark remark_with_shards(const struct command_spec *spec) {
                : REMARKS;
 }
 
-/* Kinds of commands that make a pipeline slow on several shards, alone or in turn with another kind. */
+/* Kinds of commands that make a pipeline slow on several shards, by themselves or when they alternate with
+ * another kind. */
 enum use {
     USES_FCALL = 1 << 0,
     USES_MULTI = 1 << 1,
@@ -112,7 +113,7 @@ static void assess_commands(struct shard *sh, struct assessment *a) {
 
 /* --- modules --- */
 
-/* Redis Stack always loads this module, which does nothing until it gets a library. */
+/* Redis Stack always loads the RedisGears module, which does nothing until a library is loaded into it. */
 static bool is_unused_gears(struct shard *sh, const char *module) {
     return strcmp(module, "redisgears_2") == 0 &&
            slice_is(ctl_reply_bytes(ctl_command(&sh->link, "TFUNCTION", "LIST", NULL)), "*0\r\n");
@@ -136,8 +137,8 @@ static void assess_modules(struct shard *sh, struct assessment *a) {
 
 /* --- users --- */
 
-/* Redis 6 prints a user's categories as lists of commands, with some that the user has never named, and that
- * later versions lack. */
+/* Redis 6 prints a user's categories as lists of commands. These lists include commands that later versions
+ * lack, although the user's rules never named them. */
 static bool is_rule_of_redis_6(struct slice word) {
     return (slice_take_prefix(&word, "+") || slice_take_prefix(&word, "-")) &&
            (slice_is(word, "post") || slice_is(word, "host:") || slice_is(word, "stralgo"));
@@ -182,8 +183,8 @@ static void assess_users(struct shard *sh, struct assessment *a) {
 
 /* --- replication --- */
 
-/* Whether an import may connect as a replica. It refuses to do that at a primary with min-replicas-to-write.
- * PSYNC without arguments only shows whether the command exists. */
+/* Whether an import may connect as a replica. The import refuses to do so at a primary with
+ * min-replicas-to-write. PSYNC is sent without arguments, only to see whether the command exists. */
 static bool can_be_followed(struct shard *sh) {
     struct ctl_link *l = &sh->link;
     if (!info_text_has(buf_slice(&sh->info), "master_repl_offset") ||

@@ -5,7 +5,7 @@
 #include "ctl/assess/report.h"
 #include "ctl/transfer/shards.h"
 
-/* Adds the remarks and the load of one shard. A question that the server refuses becomes a remark too. */
+/* Adds the remarks and the load of one shard. A command that the source refuses becomes a remark too. */
 void features_assess(struct shard *sh, struct assessment *a);
 
 #endif

@@ -1,6 +1,6 @@
-/* A part of the value's elements is read and encoded as the payload of a DUMP. The server's own reader builds
- * a smaller value from it, whose memory is scaled up. The part's length is the original's divided by a power
- * of two, so that both hash tables are equally full. */
+/* A sample of the value's elements, the "part", is read and encoded as a DUMP payload. The server's own
+ * reader builds a smaller value from that payload, and its memory is scaled up. The part's length is the
+ * value's length divided by a power of two, so that both hash tables have the same load factor. */
 #include "ctl/assess/large_value.h"
 #include "common/base/slab.h"
 #include "common/base/split.h"
@@ -117,8 +117,8 @@ static double error_of(const struct kind *k, const struct texts *words, uint64_t
     return sqrt(fmax(0, squares - sum * sum / (double)count));
 }
 
-/* Whether the part represents the whole value. It does not if a few large elements dominate it, or if it has
- * missed such elements. */
+/* Whether the part is representative of the whole value. It is not if a few large elements dominate it, or if
+ * the value's size at the source shows that the part has missed large elements. */
 static bool is_typical(const struct kind *k, const struct texts *words, uint64_t count, double memory,
                        double source_bytes) {
     return error_of(k, words, count) <= ERROR_MAX * memory &&

@@ -1,4 +1,5 @@
-/* Measures a value whose DUMP would stall the source, from a part of its elements. */
+/* Estimates the memory of a large value from a sample of its elements, because a DUMP of the whole value
+ * would stall the source. */
 #ifndef TORC_CTL_ASSESS_LARGE_VALUE_H
 #define TORC_CTL_ASSESS_LARGE_VALUE_H
 
@@ -7,7 +8,7 @@
 
 #define LARGE_VALUE_BYTES ((uint64_t)1 << 20)
 
-/* The command that tells the length of a value of this type, as TYPE names it, or NULL. */
+/* Returns the command that gives the length of a value, such as LLEN, or NULL. `type` is a reply to TYPE. */
 const char *large_value_length_command(const char *type);
 /* Reads one element of a collection, and returns the size of the reply, or 0 if that fails. */
 uint64_t large_value_probe(struct paced *p, struct slice key, const char *type);

@@ -10,7 +10,7 @@
 #define READ_BEHIND_PROXY_US 2.0  /* such a read behind the proxy, which combines many clients' requests */
 #define BYTE_US              0.0007
 #define COMMAND_US_GUESS     1.0  /* where the source hides commandstats */
-#define UPTIME_S_MIN         60.0 /* filling a new server takes a burst, which is not its usual load */
+#define UPTIME_S_MIN         60.0 /* a minimum, so that the burst that fills a new server counts less */
 
 static double mean_command_us(struct slice commandstats) {
     double calls = 0, us = 0;
@@ -22,8 +22,8 @@ static double mean_command_us(struct slice commandstats) {
     return calls > 0 ? us / calls : COMMAND_US_GUESS;
 }
 
-/* The times in commandstats include waits, and count the commands in a script or MULTI twice. The process's
- * CPU time bounds them. */
+/* The times in commandstats include waits, and count the commands in a script or MULTI twice. So the source's
+ * CPU time, which this returns, serves as an upper bound. */
 static double cpu_us(const struct shard *sh) {
     char user[32], system[32];
     ctl_info_field(buf_slice(&sh->info), "used_cpu_user", user, sizeof(user));

@@ -97,7 +97,8 @@ static bool take_primary(struct ctl *c, struct slice info, struct buf *address) 
     return count == 1;
 }
 
-/* Only a silent address is reported here. shards_open meets any other failure again, and explains it. */
+/* Only a timeout is reported here. After any other failure to connect, shards_open fails too, and explains
+ * why. */
 bool source_follow_sentinel(struct ctl *c, const struct ctl_link *access, struct buf *address,
                             bool *is_sentinel) {
     struct ctl_link link;

@@ -1,5 +1,5 @@
-/* The torc-server beside this program tells its options and their defaults, and checks the source's values.
- * Every option that differs from its default is named under one remark:
+/* The torc-server binary beside this program is run to list its options and their defaults, and to check the
+ * source's values. Every option that differs from its default is listed under one remark:
  *
  *      Torc does not know it, refuses its value, or ignores it      one remark for each of these
  *      it is a secret                                               named without its value
@@ -32,15 +32,15 @@ static const char *const of_durability[] = {"append*", "*aof*",          "save",
 /* Options that the server cannot check, because it would look for their paths or hosts on this machine. */
 static const char *const unchecked[] = {"dir",         "logfile",   "aclfile", "syslog-*",
                                         "unixsocket*", "replicaof", NULL};
-/* Options that the trial does not get. With them it would collide with the source, be open to the network
- * without the source's password, or never fail over. */
+/* Options that are not copied to the trial. With them, the trial would collide with the source, be open to
+ * the network without the source's password, or never fail over. */
 static const char *const of_the_machine[] = {
     "*port",     "*bind*",     "*file",      "*-dir",          "*filename", "*dirname",   "tls-*",
     "cluster-*", "*announce*", "sentinel-*", "protected-mode", "enable-*",  "*-priority", NULL};
 
 struct comparison {
     struct assessment *a;
-    struct texts server, proxy; /* descriptions; the alias of an option has one too */
+    struct texts server, proxy; /* the options of each program, as add_description stores them */
     struct texts differing;     /* pairs of Torc's name and the source's value */
     uint64_t maxmemory;         /* the sum over the source's shards */
     bool has_unlimited_shard;
@@ -96,7 +96,7 @@ static void add_pair(struct texts *pairs, struct slice name, struct slice value)
     texts_add(pairs, value, 0);
 }
 
-/* INFO shows three options, also where CONFIG is refused. */
+/* Reads the three options that INFO shows, for a source that refuses CONFIG GET. */
 static void read_from_info(struct shard *sh, struct texts *pairs) {
     struct slice info = buf_slice(&sh->info);
     if (info_text_has(info, "maxmemory"))
@@ -165,7 +165,7 @@ static size_t find_refused(const struct texts *pairs, struct buf *message) {
     return line >= 1 && line <= pairs->count / 2 ? 2 * (line - 1) : pairs->count;
 }
 
-/* The server stops at its first objection, so it is asked again without that option. */
+/* torc-server reports only the first option that it refuses, so the check is repeated without that option. */
 static void remove_refused(struct comparison *c) {
     struct buf message = {0};
     for (size_t at; (at = find_refused(&c->differing, &message)) < c->differing.count;) {

@@ -1,6 +1,6 @@
-/* The rest after a batch is a multiple of the time that the server spent on it. That time is the batch's
- * round trip less the fastest round trip so far, which stands for the network. So a busy server gets longer
- * rests. */
+/* The pause after a batch is a multiple of the time that the server spent on the batch. That time is the
+ * batch's round trip minus the fastest round trip so far, which approximates the network's latency. So a busy
+ * server gets longer pauses. */
 #include "ctl/assess/paced.h"
 #include "common/base/panic.h"
 #include <sys/param.h>

@@ -1,4 +1,4 @@
-/* Sends batches of commands to a server that has other clients, and rests between them. */
+/* Sends batches of commands to a server that has other clients, and pauses between the batches. */
 #ifndef TORC_CTL_ASSESS_PACED_H
 #define TORC_CTL_ASSESS_PACED_H
 
@@ -12,7 +12,7 @@ struct paced {
     int64_t began_us, fastest_us, resume_us;
 };
 
-/* Adds a command to the batch. A batch's first command waits for the rest to end, and drops the previous
+/* Adds a command to the batch. A batch's first command waits for the pause to end, and drops the previous
  * replies. */
 void paced_ask(struct paced *p, const struct slice *words, unsigned count);
 /* Waits for all replies. Returns false if the connection has failed, with the reason in link->why. */

@@ -1,5 +1,5 @@
-/* A remark is a sentence with a list of items. The text shortens long lists, so that it fits on a screen,
- * but never those of options. */
+/* A remark is a sentence with a list of items. The text output shortens long lists to fit on a screen, except
+ * for lists of options. */
 #include "ctl/assess/report.h"
 #include "common/base/json.h"
 #include "ctl/core/progress.h"

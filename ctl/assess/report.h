@@ -45,18 +45,18 @@ struct assessment {
     uint64_t keys;
     /* Sizes are 0 if they are unknown. `memory_bytes` is the prediction, and equals one of the next two. */
     uint64_t source_bytes, memory_bytes, compressed_bytes, uncompressed_bytes;
-    uint64_t slot_table_bytes; /* what shards need beyond one server, because each slot has its own table */
+    uint64_t slot_table_bytes; /* the extra memory of shards, which have a hash table for each slot */
     uint64_t machine_bytes;    /* the RAM of the source's largest machine */
-    uint64_t maxmemory;        /* of all its shards together; 0: no limit */
+    uint64_t maxmemory;        /* the sum over the source's shards; 0: no limit */
     struct {
         bool is_known;
         double commands_per_second;
         double cores_alone, cores_behind_proxy; /* what Torc's servers would need */
     } load;
-    int last_database; /* the highest that has keys */
+    int last_database; /* the highest database number that has keys */
     bool needs_scan;   /* an import probably cannot connect as a replica */
     bool has_failover; /* the source has replicas or sentinels */
-    /* The trial, which the commands in `next` start. */
+    /* The trial: the Torc setup that the report proposes, and that the commands in `next` start. */
     unsigned shards, replicas;           /* no shards: one server, without a proxy */
     struct buf advice;                   /* the sentence that explains this choice */
     struct texts options, proxy_options; /* pairs of a name and a value */

@@ -2,8 +2,8 @@
  *
  *      SCAN ─► TYPE and MEMORY USAGE of each key ─► exact size, DUMP and PTTL of the chosen keys ─► estimate
  *
- * A key's chance of being chosen grows with its size, and it counts by the inverse of that chance. So a few
- * huge keys are all measured, and the bytes read do not grow with the data. */
+ * A key's chance of being chosen grows with its size, and a chosen key is weighted by the inverse of that
+ * chance. So a few huge keys are all measured, and the bytes read do not grow with the data. */
 #include "ctl/assess/sampler.h"
 #include "common/base/mem.h"
 #include "common/base/printable.h"
@@ -34,7 +34,7 @@
 #define DATABASE_KEYS_MIN   1000.0  /* keys of each database that are examined, even beyond --max-keys */
 #define SIZED_ELEMENTS      "65536" /* for MEMORY USAGE; a value with more exceeds LARGE_VALUE_BYTES anyway */
 #define UNSURE_SHARE        0.15    /* a larger error makes the prediction "unsure" */
-#define UNEXPLAINED_BYTES   2e6     /* a source may count this much as data, besides its keys */
+#define UNEXPLAINED_BYTES   2e6     /* a source's used_memory_dataset may exceed its keys by this much */
 
 struct listed_key {
     struct slice name;
@@ -147,8 +147,9 @@ static bool needs_exact_size(const struct listed_key *k) {
     return k->weight > 0 && !k->is_guessed && strcmp(k->type.bytes, "string") != 0;
 }
 
-/* By default, MEMORY USAGE looks at five elements, and can miss a huge one. So chosen collections are
- * measured again in full. Their first, rough sizes limit the work of each batch. */
+/* By default, MEMORY USAGE samples five elements, and can miss a huge one. So the chosen collections are
+ * measured again, with up to SIZED_ELEMENTS samples. The rough sizes from the first pass limit the work in
+ * each batch. */
 static bool ask_exact_sizes(struct sampler *s, struct listed_key *keys, size_t count) {
     for (size_t first = 0, end = 0; first < count;) {
         for (uint64_t bytes = 0; end < count && bytes < WINDOW_BYTES; end++) {
@@ -324,8 +325,9 @@ static void plan(struct sampler *s, uint64_t keys_max) {
     s->certain_bytes = bytes > 0 ? bytes * s->listed_share / CHOSEN_BY_SIZE : (double)WINDOW_BYTES;
 }
 
-/* Marks the prediction as unsure if the sample does not add up to the source's memory. Without MEMORY USAGE,
- * the sample has no sizes, so the prediction takes its place, with wider margins. */
+/* Marks the prediction as unsure if the sampled sizes do not add up to the source's memory. Without MEMORY
+ * USAGE those sizes are guesses, so the prediction is compared with the source's memory instead, with wider
+ * margins. */
 static void note_doubts(const struct sampler *s) {
     double predicted = (double)s->a->uncompressed_bytes, used = (double)s->a->source_bytes;
     double least = s->has_guesses ? predicted / 1.5 : s->explained_bytes * (1 - UNSURE_SHARE);

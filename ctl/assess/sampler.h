@@ -5,8 +5,8 @@
 #include "ctl/assess/report.h"
 #include "ctl/transfer/shards.h"
 
-/* Sets the keys and the memory in `a`, for the options and users that it has. Examines about `keys_max` keys
- * at most. Calls ctl_error and returns false if a connection fails. */
+/* Sets the key count and the predicted memory in `a`, whose options and remarks on users must be set already.
+ * Examines at most about `keys_max` keys. Calls ctl_error and returns false if a connection fails. */
 bool sampler_assess(struct shards *from, uint64_t keys_max, struct assessment *a);
 
 #endif

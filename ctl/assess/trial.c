@@ -95,7 +95,7 @@ static void append_server(struct buf *out, const struct assessment *a, unsigned 
     }
 }
 
-/* YAML reads the escapes of buf_append_quoted. */
+/* The escapes that buf_append_quoted writes are valid in YAML. */
 static void append_mapping(struct buf *yaml, const char *key, const struct texts *options) {
     if (options->count == 0) return;
     buf_printf(yaml, ", %s: {", key);
