@@ -4,7 +4,7 @@
 #include "common/metrics/info_text.h"
 #include <sys/param.h>
 
-#define COLD_KEY_BYTES  56 /* of memory, for a short key whose value is on disk */
+#define COLD_KEY_BYTES  56 /* the memory of a short key whose value is on disk */
 #define SMALL_KEY_BYTES 96 /* if a key and its value take less, the value is too small to go to disk */
 
 static uint64_t field(struct slice info, const char *name) {
@@ -95,7 +95,8 @@ void memory_facts_add(struct memory_facts *sum, const struct memory_facts *f) {
     sum->cold = bytes_sum(sum->cold, f->cold);
 }
 
-/* The loans of a primary cover its replicas. */
+/* If the primary can borrow memory, its allotment also holds for its replicas, so their own limits are
+ * ignored. */
 struct memory_facts memory_facts_of_smaller(struct memory_facts primary, const struct memory_facts *replica) {
     bool holds_less = primary.limit == 0 || bytes_sum(replica->limit, replica->disk_capacity) <
                                                 bytes_sum(primary.limit, primary.disk_capacity);
@@ -113,7 +114,8 @@ struct memory_need memory_need_estimate(uint64_t keys, uint64_t bytes) {
     return memory_need_split(bytes, keys && bytes / keys < SMALL_KEY_BYTES ? bytes : keys * COLD_KEY_BYTES);
 }
 
-/* The values in memory are taken to be like those on disk. */
+/* The values in memory are assumed to have the same ratio of disk size to memory size as the values on
+ * disk. */
 struct memory_need memory_need_of(const struct memory_facts *f) {
     uint64_t movable = bytes_sum(bytes_above(f->used, MAX(f->unmovable, f->empty)), f->cold);
     return (struct memory_need){.unmovable = bytes_above(f->unmovable, f->empty),

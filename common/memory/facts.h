@@ -10,26 +10,26 @@ enum memory_disk { MEMORY_DISK_OFF, MEMORY_DISK_OK, MEMORY_DISK_FULL, MEMORY_DIS
 
 struct memory_facts {
     uint64_t maxmemory; /* the option */
-    uint64_t limit;     /* maxmemory with what the server can borrow, or has lent; 0: none */
+    uint64_t limit;     /* maxmemory, plus what the server can borrow, less what it has lent; 0: none */
     uint64_t used;      /* what counts towards the limit */
     uint64_t unmovable; /* the part of `used` that no disk can free */
-    uint64_t empty;     /* what it would use without any key, with a full backlog */
+    uint64_t empty;     /* the memory that the server would use with no keys and a full backlog */
     enum memory_policy policy;
 
     uint64_t machine_limit, machine_used; /* of the servers that share memory; 0 if this one cannot borrow */
 
     enum memory_disk disk;
     uint64_t maxdisk;       /* the option */
-    uint64_t disk_capacity; /* what values may fill, with what the server can borrow, or has lent */
+    uint64_t disk_capacity; /* the space for values, plus what the server can borrow, less its loans */
     uint64_t disk_used;
-    uint64_t disk_room; /* what values can get now */
+    uint64_t disk_room; /* the disk space that is available for more values now */
     uint64_t cold;      /* the memory that the values on disk would take */
 
     uint64_t machine_disk_capacity; /* of the servers that share a disk; 0 if this one cannot borrow */
 };
 
-/* `info` is from any release, Redis or Valkey. Its section `memory` is enough, except that `unmovable` is
- * more exact with `keyspace`, and `empty` with `replication`. */
+/* Parses INFO from Redis, Valkey or any release of Torc. The section `memory` is enough, but `unmovable` is
+ * more exact with the section `keyspace`, and `empty` with `replication`. */
 struct memory_facts memory_facts_read(struct slice info);
 /* The same server after all its keys are deleted. */
 struct memory_facts memory_facts_emptied(struct memory_facts f);
@@ -38,21 +38,22 @@ struct memory_facts memory_facts_with_maxdisk(struct memory_facts f, uint64_t ma
 struct memory_facts memory_facts_with_capacity(struct memory_facts f, uint64_t disk_capacity);
 /* Adds a server's data and limits, so that several servers can be judged as one. */
 void memory_facts_add(struct memory_facts *sum, const struct memory_facts *f);
-/* A primary with its replica's limits, if those hold less. Any member of a shard may become its primary. */
+/* Returns the primary's facts with the replica's limits, if the replica can hold less data. The smaller
+ * limits count because any member of a shard may become its primary. */
 struct memory_facts memory_facts_of_smaller(struct memory_facts primary, const struct memory_facts *replica);
 
-/* Data that a server is to take. */
+/* The memory and disk space that additional data would need on a server. */
 struct memory_need {
     uint64_t unmovable; /* must stay in memory */
-    uint64_t movable;   /* further memory, which a disk can free */
+    uint64_t movable;   /* the rest of the memory, which moving values to disk can free */
     uint64_t on_disk;   /* what `movable` takes on a disk */
 };
 
-/* For data that takes `bytes` with all its values in memory, of which `unmovable` must stay there. */
+/* The need of data that takes `bytes` with all its values in memory, of which `unmovable` must stay there. */
 struct memory_need memory_need_split(uint64_t bytes, uint64_t unmovable);
-/* For keys of which only the totals are known. They take `bytes` with all their values in memory. */
+/* Estimates the need of `keys` keys that take `bytes` in total with all their values in memory. */
 struct memory_need memory_need_estimate(uint64_t keys, uint64_t bytes);
-/* All data of a server. */
+/* The need of all the data that a server holds. */
 struct memory_need memory_need_of(const struct memory_facts *f);
 
 static inline uint64_t bytes_above(uint64_t bytes, uint64_t bound) {

@@ -6,10 +6,10 @@
 #define MB ((uint64_t)1 << 20)
 
 static const struct {
-    unsigned permille;    /* of the limit, */
-    uint64_t bytes;       /* and so much more for buffers, */
-    unsigned bytes_share; /* but at most one part in so many of a small limit */
-    bool is_reserve;      /* those bytes are subtracted */
+    unsigned permille;    /* the allowed part of the limit */
+    uint64_t bytes;       /* added to that part, for buffers */
+    unsigned bytes_share; /* caps `bytes` at limit / bytes_share; 0: no cap */
+    bool is_reserve;      /* `bytes` is subtracted instead of added */
 } margins[FITS_PURPOSES] = {
     [FITS_PLAN] = {.permille = 850},
     [FITS_AUTOMATIC_MOVE] = {.permille = 900},

@@ -7,24 +7,24 @@
 
 #include "common/memory/facts.h"
 
-/* The purpose chooses the margin. Up to FITS_IMPORT, each allows at least as much as the one before it. So a
- * server accepts what was planned for it. */
+/* The purpose of a check selects its margin. Up to FITS_IMPORT, each purpose allows at least as much memory
+ * as the one before it, so that a server accepts the data that a planner has assigned to it. */
 enum fits_purpose {
     FITS_PLAN,           /* a planner chooses a target by estimated sizes */
-    FITS_AUTOMATIC_MOVE, /* the target keeps the room that its clients are about to use */
+    FITS_AUTOMATIC_MOVE, /* an automatic slot move leaves room for the target's clients */
     FITS_MACHINE,        /* the limit is all memory of the machine or container */
-    FITS_MOVE_TO_DISK,   /* the target stops the copy before its policy applies */
+    FITS_MOVE_TO_DISK,   /* a move's target with a disk stops before it would evict or refuse */
     FITS_WRITE,          /* the limit itself */
-    FITS_COPY,           /* a backup or a replica: the same keys never take the same memory twice */
-    FITS_ARRIVED_COPY,   /* a server keeps such a copy whole, though it may compress a little less */
+    FITS_COPY,           /* a backup or a replica, which may need a little more than the original */
+    FITS_ARRIVED_COPY,   /* a server evicts nothing from a received copy that compresses less well */
     FITS_IMPORT,         /* a restore is under way, and has commands in flight */
     FITS_BLESSED,        /* only blessed keys are left to evict; as in Redis */
     FITS_REQUEST,        /* one request needs its values from disk all at once */
-    FITS_HALF_REQUEST,   /* half of that margin, for work that has another way to go on */
-    FITS_SCRIPT,         /* a script that is known to undo savings of memory begins to write */
-    FITS_REPAIR,         /* a server that stays a little above its limit reads values to heal them */
+    FITS_HALF_REQUEST,   /* half the margin of FITS_REQUEST, for work that has a fallback */
+    FITS_SCRIPT,         /* a script that is known to expand values makes its first write */
+    FITS_REPAIR,         /* the search for damaged values goes on a little above the limit */
     FITS_UNCOMPRESSED,   /* a changed value may wait for compression in the background */
-    FITS_CLEANER,        /* values return from a full file system, and leave the rest to writers */
+    FITS_CLEANER,        /* the cleaner moves values from a full file system into memory */
     FITS_PURPOSES
 };
 
@@ -33,8 +33,8 @@ bool fits(const struct memory_facts *f, struct memory_need need, enum fits_purpo
 uint64_t fits_least_memory(const struct memory_facts *f, struct memory_need need, enum fits_purpose purpose);
 /* The right side of the rule: the limit with the purpose's margin. Returns UINT64_MAX if the limit is 0. */
 uint64_t fits_limit(uint64_t limit, enum fits_purpose purpose);
-/* How many bytes fit of data that has the proportions of `sample`; UINT64_MAX without a limit. An empty
- * sample stands for data that can all go to disk. */
+/* How many more bytes of data fit, if that data divides into unmovable and movable bytes as `sample` does.
+ * Returns UINT64_MAX if there is no limit. An empty sample stands for data that can all go to disk. */
 uint64_t fits_room(const struct memory_facts *f, struct memory_need sample, enum fits_purpose purpose);
 
 #endif

@@ -7,7 +7,7 @@
 
 enum resource { RESOURCE_MEMORY, RESOURCE_DISK, RESOURCES };
 
-#define RESOURCE_RESERVE_PARTS 32 /* of a machine's total, which a cache keeps free by evicting */
+#define RESOURCE_RESERVE_PARTS 32 /* caches evict to keep one part in so many of a machine's total free */
 /* A cache that shares a disk accepts a lower maxdisk even if its values need this many times that space. When
  * shards are added, the cache may fill their shares before the older shards' shares are lowered. */
 #define CACHE_DISK_DIVISOR_MAX 2
@@ -18,8 +18,8 @@ struct resource_names {
     /* A line of the configuration with this prefix makes the option a share of the machine. The line is a
      * comment, because older releases must start with the file. */
     const char *mark;
-    const char *ledger_prefix; /* of its lines in CONF_LEDGER_NAME */
-    const char *total_field;   /* INFO has it while the server lends */
+    const char *ledger_prefix; /* starts this resource's lines in CONF_LEDGER_NAME */
+    const char *total_field;   /* the INFO field with the machine's total, shown while the server lends */
 };
 
 static inline struct resource_names resource_names(enum resource r) {

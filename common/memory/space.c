@@ -13,7 +13,8 @@ uint64_t space_peak(const struct space_options *o, uint64_t snapshot, uint64_t b
     return bytes_sum(bytes_scaled(snapshot, copies, 1), o->appends ? journal : 0);
 }
 
-/* The margin is the room that clients are about to use: they write on during a rewrite. */
+/* The margin is that of an automatic move. It leaves room for the writes that clients make during a
+ * rewrite. */
 uint64_t space_missing_for_files(const struct space *s) {
     const uint64_t unit = 1000;
     uint64_t wanted = bytes_scaled(s->peak, unit, fits_limit(unit, FITS_AUTOMATIC_MOVE));

@@ -8,13 +8,13 @@
 
 #include "common/base/buf.h"
 
-/* What one server, or the sum of several, has and wants in one file system. */
+/* The present and expected use of one file system, by one server or by several together. */
 struct space {
     uint64_t id; /* equal for all servers that use this file system */
     uint64_t free;
     uint64_t files;     /* snapshots and append-only files now */
-    uint64_t peak;      /* the most that those will take, if the data keeps its size */
-    uint64_t next_file; /* what the next snapshot or rewrite has yet to write; of several, the largest */
+    uint64_t peak;      /* the most that these files will take, if the data keeps its size */
+    uint64_t next_file; /* what the next snapshot or rewrite has yet to write; in a sum, the largest */
     uint64_t values;    /* the part of maxdisk that is not allocated yet */
     uint64_t set_aside; /* files that only an operator deletes */
 };
@@ -26,7 +26,8 @@ struct space_options {
     uint64_t rewrite_min_size;
 };
 
-/* The peak for data whose snapshot has `snapshot` bytes. The latest rewrite has left `base` bytes. */
+/* The most space that a server's files will take, if a snapshot of its data has `snapshot` bytes and the
+ * latest AOF rewrite has left `base` bytes. */
 uint64_t space_peak(const struct space_options *o, uint64_t snapshot, uint64_t base);
 /* The free space that is missing for the peak. */
 uint64_t space_missing_for_files(const struct space *s);
