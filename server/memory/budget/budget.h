@@ -9,8 +9,8 @@
 #include "common/memory/fits.h"
 
 /* Allocated memory is data unless it is booked to one of these accounts. Only data counts towards the limit.
- * The rest either ends soon, so that keys would be evicted for nothing, or it grows with each evicted key, so
- * that each eviction would cause the next. */
+ * Booked memory either is freed soon, so that keys would be evicted for nothing, or grows with each evicted
+ * key, so that each eviction would cause the next. */
 enum budget_account {
     ACCOUNT_REPLIES, /* unsent output of clients, within its headroom */
     ACCOUNT_QUERIES, /* what a request holds until it ends */
@@ -25,8 +25,8 @@ enum room_step { ROOM_COMPRESS, ROOM_DISK, ROOM_BORROW, BUDGET_STEPS };
 
 enum room_offer {
     OFFER_NONE,    /* the step is off, or has done all that it can */
-    OFFER_OPEN,    /* it can still make room */
-    OFFER_FAILING, /* it could, if the disk took writes */
+    OFFER_OPEN,    /* the step can still make room */
+    OFFER_FAILING, /* the disk could make room, but its writes fail */
 };
 
 enum budget_state {
@@ -38,28 +38,28 @@ enum budget_state {
 
 /* The kinds of growth, and what each waits for. */
 enum growth {
-    GROWTH_WRITE,       /* every step */
-    GROWTH_FETCH,       /* the disk: values that are read or decoded */
-    GROWTH_LOAD,        /* also a failing disk, because a load cannot be refused */
-    GROWTH_REPLICATION, /* the disk, a failing disk, and compression */
+    GROWTH_WRITE,       /* a client's write waits for every step */
+    GROWTH_FETCH,       /* reading or decoding a value waits for the disk */
+    GROWTH_LOAD,        /* a load cannot be refused, so it waits even for a failing disk */
+    GROWTH_REPLICATION, /* the replication stream waits like a load, and for compression */
 };
 
 /* The limit of a server that lends and borrows memory, or disk. */
 struct lent_limit {
-    uint64_t allotted_bytes;       /* it may use this much without asking */
-    uint64_t reachable_bytes;      /* and could get this much, if the other servers' data stays as it is */
-    uint64_t kept_bytes;           /* above this, it gives up what it does not need */
-    uint64_t groups, others_bytes; /* the shards that lend, or 0; what the other ones need */
+    uint64_t allotted_bytes;       /* the server may use this much without asking */
+    uint64_t reachable_bytes;      /* it could get this much, if the other servers' data stays as it is */
+    uint64_t kept_bytes;           /* above this, the server moves values to disk */
+    uint64_t groups, others_bytes; /* the number of lending shards, or 0; what the others need */
     /* Raises allotted_bytes above what is used, if there is room. May open or close the offer ROOM_BORROW. */
     void (*extend)(struct lent_limit *limit);
 };
 
-/* The deployment's other servers within machine_bytes. */
+/* The deployment's other servers that share machine_bytes with this one. */
 struct neighbours {
     size_t count, share_bytes, allotted_bytes;
 };
 
-/* Fills in the facts that its owner knows. */
+/* A callback with which a module fills in its own fields of struct memory_facts. */
 struct fact_source {
     void (*fill)(const void *owner, struct memory_facts *facts);
     const void *owner;
@@ -75,23 +75,24 @@ struct memory_budget {
     size_t reserved_bytes; /* not allocated yet, but counted as used */
     size_t accounts[BUDGET_ACCOUNTS];
     enum room_offer offers[BUDGET_STEPS];
-    struct fact_source disk_facts, key_facts; /* by the disk and the keyspace; asked in this order */
+    struct fact_source disk_facts, key_facts; /* set by the disk and the keyspace; called in this order */
 
-    bool unlimited; /* by replication: the primary enforces the limit */
+    bool unlimited; /* set by replication on a replica that leaves the limit to its primary */
 
-    /* Written by the memory watch; 0 in a simulation. */
-    uint64_t machine_bytes, largest_maxmemory; /* of the machine or container, and what fits into it */
+    /* Written by the memory watch: the memory of the machine or container, and the largest maxmemory that
+     * fits into it. Both are 0 in a simulation. */
+    uint64_t machine_bytes, largest_maxmemory;
 
     /* Written by compression. */
-    size_t tolerated_bytes;    /* above the limit, for a copy that compresses less than its original */
+    size_t tolerated_bytes;    /* allowed above the limit, for a copy that compresses less well */
     bool has_grace;            /* tolerated_bytes last only until the rounds after a load have ended */
     int64_t replication_limit; /* a primary's stream waits above this */
 
     /* Written by the disk. */
-    int64_t spill_limit;    /* values must leave above this */
-    size_t overdraft_bytes; /* values of requests that are booked only because no other value can leave */
+    int64_t spill_limit;    /* above this used memory, values must move to disk */
+    size_t overdraft_bytes; /* requests' values that are exempt only because no other value can leave */
     size_t request_room;    /* reserved for replies and working memory */
-    int64_t needed_bytes;   /* of memory, once all values that can leave have left */
+    int64_t needed_bytes;   /* the memory in use once all movable values are on disk */
     struct {
         int64_t share, used, needed; /* maxdisk, the file's size, and the least maxdisk for its values */
     } file;
@@ -124,7 +125,8 @@ static inline void budget_reserve(struct memory_budget *b, size_t *reserved, siz
     *reserved = bytes;
 }
 
-/* The data and the reserved room. Some accounts are estimates, so it can be negative for a moment. */
+/* The used memory, which is the data plus the reserved room. Some accounts are estimates, so the result can
+ * be negative for a moment. */
 static inline int64_t budget_used(const struct memory_budget *b) {
     return b->allocated->used + (int64_t)b->reserved_bytes - (int64_t)(b->booked_bytes + *b->working_bytes);
 }
@@ -132,9 +134,10 @@ static inline int64_t budget_used(const struct memory_budget *b) {
 static inline uint64_t budget_limit(const struct memory_budget *b) {
     return b->lent ? b->lent->reachable_bytes : *b->maxmemory;
 }
-/* For INFO: the accounts, and any excess that causes no eviction now. */
+/* The memory that INFO reports as not counted for eviction: the accounts, and any excess over the limit that
+ * causes no eviction now. */
 size_t budget_uncounted_bytes(const struct memory_budget *b);
-/* What INFO tells other programs, without `empty` and the machine's totals. */
+/* The facts that other programs read from INFO, except for `empty` and the machine's totals. */
 struct memory_facts budget_facts(const struct memory_budget *b);
 
 /* --- making room --- */

@@ -3,14 +3,16 @@
 #include "common/base/num.h"
 #include <sys/param.h>
 
-#define FRAGMENTATION_SHARE 8                  /* of the data, at most */
+#define FRAGMENTATION_SHARE 8                  /* fragmentation adds up to one part in so many to the data */
 #define PROCESS_BYTES       ((size_t)16 << 20) /* resident besides used memory: code, stacks, spare pages */
-#define RESERVE_SHARE       32                 /* of the machine */
+#define RESERVE_SHARE       32                 /* one part in so many of the machine's memory stays free */
 
-#define WORKING_BYTES   ((int64_t)8 << 20)
-#define WORKING_SHARE   20 /* of maxmemory, besides those bytes */
-#define LENT_SHARE      4  /* of what the server could borrow, which the other shards count on too */
-#define REPLY_EXPANSION 16 /* of data in a reply, as for compressed strings and samples */
+#define WORKING_BYTES ((int64_t)8 << 20)
+#define WORKING_SHARE 20 /* working memory is WORKING_BYTES + maxmemory / WORKING_SHARE */
+/* Queries get only one part in so many of the memory that the server could borrow, because the other shards
+ * count on that memory too. */
+#define LENT_SHARE      4
+#define REPLY_EXPANSION 16 /* data may grow by this factor in a reply, as compressed strings do */
 #define LUA_EXPANSION   8
 #define LUA_BYTES       ((size_t)16 << 20) /* beyond maxmemory, so that a script can still free data */
 #define ROOM_MAX        (INT64_MAX / 8)
@@ -67,7 +69,8 @@ bool budget_buffer_fills_machine(const struct memory_budget *b, uint64_t buffer_
            limit + buffer_bytes > fits_limit(limit, FITS_REQUEST);
 }
 
-/* A process whose data alone exceeds the machine lives on swap. */
+/* If the data alone exceeds the machine's memory, the process must be using swap, so its spare memory is
+ * unknown. */
 size_t budget_spare_bytes(const struct memory_budget *b, size_t reply_bytes) {
     size_t machine = b->machine_bytes, bytes = (size_t)MAX(b->allocated->used, 0);
     if (machine == 0 || bytes_above(bytes, reply_bytes) > machine + machine / FRAGMENTATION_SHARE)
@@ -110,7 +113,7 @@ size_t budget_reply_headroom(const struct memory_budget *b) {
     return MAX(unused / 2 / (b->neighbours.count + 1), *b->maxmemory ? assured : 0);
 }
 
-/* Values are larger in Lua than in the keyspace, and a reply is copied twice on its way there. */
+/* Values are larger in Lua than in the keyspace, and a reply is copied twice on its way into Lua. */
 size_t budget_script_bytes(const struct memory_budget *b) {
     size_t data = MIN((size_t)b->allocated->used, *b->maxmemory), most = budget_reply_headroom(b) / 3;
     return MIN(*b->maxmemory, ROOM_MAX) + LUA_BYTES + MIN(data * LUA_EXPANSION, most);

@@ -12,7 +12,7 @@ bool budget_fits(const struct memory_budget *b, enum fits_purpose purpose);
 bool budget_is_within(const struct memory_budget *b, enum fits_purpose purpose);
 /* Whether the data and `bytes` more are within the limit above which values go to disk. */
 bool budget_fits_unspilled(const struct memory_budget *b, size_t bytes, enum fits_purpose purpose);
-/* Whether one new value fits, whose size a client has chosen. */
+/* Whether a new value of `bytes` fits. It is for commands in which the client chooses the size. */
 bool budget_fits_value(const struct memory_budget *b, uint64_t bytes, bool is_import);
 /* Whether the data is above the limit, and compression has yet to show that it fits. */
 bool budget_is_undecided(const struct memory_budget *b);
@@ -24,10 +24,10 @@ uint64_t budget_compression_limit(const struct memory_budget *b);
 
 /* --- the machine --- */
 
-/* Whether more data could make the kernel end the process. */
+/* Whether more data could get the process killed for lack of memory. */
 bool budget_data_fills_machine(const struct memory_budget *b);
-/* Whether this buffer could make the kernel end the process. It is asked on a server with a disk, for a
- * buffer that is larger than a request may be. */
+/* Whether a buffer of this size could get the process killed for lack of memory. Only for a server with a
+ * disk. A buffer within the margin of FITS_REQUEST never counts. */
 bool budget_buffer_fills_machine(const struct memory_budget *b, uint64_t buffer_bytes);
 /* What the process can still allocate; SIZE_MAX: unknown. */
 size_t budget_spare_bytes(const struct memory_budget *b, size_t reply_bytes);
@@ -40,11 +40,12 @@ size_t budget_resident_spare_bytes(const struct memory_budget *b, size_t reply_b
 size_t budget_assured_working_room(const struct memory_budget *b);
 /* The assured working memory, plus what the data leaves free. */
 size_t budget_working_room(const struct memory_budget *b);
-/* What a reply with all the data may take. The values of other shards are in the accounts. */
+/* The memory that is allowed for a reply that holds all of the server's data. `with_accounts` includes booked
+ * memory, which is where values borrowed from other shards are counted. */
 size_t budget_whole_reply_bytes(const struct memory_budget *b, bool with_accounts);
 /* The bytes of unsent replies that do not count as data. */
 size_t budget_reply_headroom(const struct memory_budget *b);
-/* The limit of a Lua state, if there is a maxmemory. */
+/* The memory limit of a Lua state, if maxmemory is set. */
 size_t budget_script_bytes(const struct memory_budget *b);
 /* The memory of a server with a disk, divided by `parts`. Queues and caches take their sizes from it. */
 static inline size_t budget_part(const struct memory_budget *b, size_t parts) {

@@ -15,7 +15,7 @@
 #define SLICE_US         200
 #define BUSY_PERCENT     12 /* of the thread, while commands run */
 #define IDLE_PERCENT     50
-#define IDLE_AFTER_US    2000 /* the gap between two requests of a steady load is no idleness */
+#define IDLE_AFTER_US    2000 /* shorter gaps between commands do not count as idle time */
 #define STEPS_UNMEASURED 64
 
 static const struct conf_choice modes[] = {

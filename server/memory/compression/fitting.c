@@ -17,9 +17,10 @@
  * The copy's dictionary comes from other samples, and may save a little less. So the copy may exceed
  * maxmemory by a margin. Afterwards the margin shrinks with the data, and to nothing within an hour.
  *
- * A copy that is clearly too large after a round without the excluded keys shows that the original had those
- * compressed too. The scope then becomes COMPRESS_TO_FIT, until no dictionary is left. In that scope no
- * command's value is compressed at once, so a client cannot watch its own value shrink. */
+ * If a copy is still clearly too large after a round that skipped the excluded keys, the original must have
+ * compressed those keys too. The scope then becomes COMPRESS_TO_FIT, until no dictionary is left. In that
+ * scope a value that a command writes is never compressed at once, so a client cannot observe how well its
+ * own value compresses. */
 #include "server/memory/compression/fitting.h"
 #include "common/base/log.h"
 #include "common/base/num.h"
@@ -47,7 +48,7 @@
 #define MARGIN_SLACK_SHARE 128 /* of the limit is left above the data, for the clients that connect */
 #define BUFFER_BYTES       ((int64_t)2 << 20) /* allowed for the connections that carry a copy */
 #define BUFFER_PERCENT_MAX 25
-#define TOO_LARGE_PERCENT  4 /* above the limit: within the margin, and more than plain data takes */
+#define TOO_LARGE_PERCENT  4                  /* a copy this far above the limit needs compression to fit */
 #define LOAD_BUFFER_BYTES  ((int64_t)8 << 20) /* allowed for a loader's buffers */
 
 /* --- memory --- */
@@ -301,8 +302,8 @@ static bool load_has_grown(const struct compression *c) {
     return used_bytes(c) > full_bytes(c) && used_bytes(c) > next_bytes;
 }
 
-/* Clients may exceed the limit during the rounds after a load, and that must not count as part of the copy.
- */
+/* Tracks the size of a finished copy in urgent.copy_bytes. Clients may write beyond the limit during the
+ * rounds after a load, and their writes must not count as part of the copy. */
 static void measure_copy(struct compression *c) {
     if (is_copying(c) || !c->margin.open)
         c->urgent.copy_bytes = 0;

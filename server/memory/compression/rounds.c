@@ -51,7 +51,8 @@ bool rounds_memory_is_above(const struct compression *c, unsigned percent) {
     return c->parts.keyspace->account->used > rounds_percent_of_limit(c, percent);
 }
 
-/* What a load, an import or a slot move has yet to bring needs the room. */
+/* Whether there is memory to spare for decompressing. Unless compression is off, there is none while a load,
+ * an import or a slot move has more data to bring. */
 static bool has_room(const struct compression *c) {
     bool expects_data = c->urgent.pending || (c->margin.open && !c->parts.keyspace->budget->unlimited);
     return (!expects_data || c->scope == COMPRESS_NOTHING) && !rounds_memory_is_above(c, ROOM_PERCENT);
@@ -178,7 +179,8 @@ static bool savings_are_small(const struct compression *c) {
            TRAINING_DATA_BYTES_MIN + (uint64_t)rounds_percent_of_limit(c, SMALL_SAVINGS_PERCENT);
 }
 
-/* A few excluded keys must not end the compression of all others. */
+/* Whether excluded keys may be decompressed. If that costs little memory, it is done even when memory is
+ * short, so that a few excluded keys do not stop the compression of all other keys. */
 static bool excluded_may_grow(const struct compression *c) {
     return rounds_users(c) && (has_room(c) || (c->encoder && savings_are_small(c)));
 }
@@ -356,8 +358,8 @@ uint64_t rounds_restrictions(const struct compression *c) {
     return c->conf.mode == COMPRESSION_AUTO ? acl_restrictions_digest(c->parts.acl) : 0;
 }
 
-/* The present dictionary may hold parts of keys that are excluded from now on, or lack those of
- * compressed keys that were excluded so far. */
+/* Retires the current dictionary when the users' key patterns have changed. It may hold fragments of values
+ * that are excluded from now on, or lack samples of compressed values that were excluded until now. */
 static void follow_restrictions(struct compression *c) {
     c->restrictions = rounds_restrictions(c);
     c->needs_excluded = false;

@@ -22,19 +22,24 @@ static inline bool rounds_have_steps(const struct compression *c) {
     return c->phase != COMPRESSION_RESTING && c->phase != COMPRESSION_TRAINING;
 }
 
-/* The limit is maxmemory, or the machine's memory if that is less or while the disk makes room. */
+/* Both functions refer to budget_compression_limit. That is the server's memory limit, or the machine's
+ * memory if that is less or while the disk can make room. */
 int64_t rounds_percent_of_limit(const struct compression *c, unsigned percent);
 bool rounds_memory_is_above(const struct compression *c, unsigned percent);
 struct compression_totals rounds_totals(const struct compression *c);
 
-/* The digest of the restricted users; 0 if there are none, or the option ignores them. */
+/* A digest of the key patterns of restricted ACL users. It is 0 if there is no such user, or if
+ * string-compression is not `auto`. */
 uint64_t rounds_restrictions(const struct compression *c);
-/* The users for sweep_excludes; NULL if the scope excludes no key. */
+/* The ACL users whose key patterns exclude keys from compression (sweep_excludes); NULL if no key is
+ * excluded. */
 static inline struct acl *rounds_users(const struct compression *c) {
     return c->restrictions && c->scope == COMPRESS_ALL ? c->parts.acl : NULL;
 }
-/* Whether plain strings must wait for the excluded keys to be decompressed. If those find no room, all
- * compressed strings get one dictionary, and a user's guess must not be among them. A copy cannot wait. */
+/* Whether uncompressed strings must stay so until the excluded keys are decompressed. If memory is too short
+ * for that, all compressed strings will share one dictionary. A restricted user could then guess at an
+ * excluded value, and learn from the compressed size of the guess whether it was right. A copy of data that
+ * is arriving does not wait. */
 static inline bool rounds_await_excluded(const struct compression *c) {
     return c->has_excluded && rounds_users(c) && !c->margin.open;
 }

@@ -54,8 +54,8 @@ struct compression {
     size_t booked_bytes; /* dictionaries, their encoder, and samples */
     enum compression_phase phase;
     enum compression_scope scope; /* when the option and the users were last looked at */
-    uint64_t restrictions;        /* rounds_restrictions at that time */
-    bool has_excluded;            /* retired dictionaries from before these restrictions still have values */
+    uint64_t restrictions;        /* rounds_restrictions when `scope` was last updated */
+    bool has_excluded;            /* values still use a dictionary from before `restrictions` changed */
     bool needs_excluded;          /* the data fits only if excluded keys are compressed too */
     bool incompressible;          /* the latest training found nothing to save */
     bool short_of_memory;         /* the latest sweep had no room to decompress */
@@ -63,9 +63,9 @@ struct compression {
     int64_t next_us;              /* nothing is due before */
     int64_t rest_until_us;
     struct share share;    /* of an ordinary round */
-    uint64_t ran_commands; /* executed by its latest piece */
+    uint64_t ran_commands; /* *parts.commands when an ordinary round last ran */
     int64_t busy_until_us; /* the server counts as idle if no command runs until then */
-    int percent;           /* its share since that piece; 0: its next step waits for `next_us` instead */
+    int percent;           /* the ordinary round's share of the thread; 0: the round waits for `next_us` */
 
     struct survey survey;
     struct sweep sweep;
@@ -98,18 +98,18 @@ struct compression {
         bool pending;        /* keys were loaded, and the last round for them has not ended */
         bool loaded;         /* those keys came from a file or a full sync, not while clients were served */
         bool running;        /* the current round is urgent */
-        bool finished;       /* one has run to its end since fitting_update last looked */
+        bool finished;       /* an urgent round has ended since fitting_update last checked */
         bool tried;          /* a round has begun since the latest key was loaded */
         bool interrupted;    /* the end of a full sync has dropped the dictionary during the latest round */
         bool limit_changed;  /* since the latest arrivals; writes then do not wait */
         int64_t freed_bytes; /* by the current sweep */
         int misses;          /* rounds in a row that freed little */
-        int64_t start_bytes; /* of lasting memory at the start of the round, or at its end while loading */
-        int64_t copy_bytes; /* of lasting memory at a copy's end, less what rounds have freed; 0 until then */
+        int64_t start_bytes; /* used memory at the start of the round, or at its end while loading */
+        int64_t copy_bytes;  /* used memory at a copy's end, less what rounds have freed; 0 until then */
         int64_t grace_bytes; /* above maxmemory that do not count while `loaded` */
-        int64_t least_bytes; /* of lasting memory, since the latest of these rounds */
+        int64_t least_bytes; /* the lowest used memory since the latest urgent round */
         size_t debt_bytes; /* of strings that arrived since the latest began; counted only up to a minimum */
-        int64_t due_bytes; /* of lasting memory, above which the next one begins */
+        int64_t due_bytes; /* the used memory above which the next urgent round begins */
     } urgent;
 
     /* By how much a copy of compressed data may exceed maxmemory. */
@@ -117,7 +117,9 @@ struct compression {
         bool open; /* data is being copied, or its rounds have not ended; otherwise `bytes` only shrinks */
         int64_t bytes;
         int64_t closed_us;
-        bool is_for_restore; /* then plain data gets it too, because torc-ctl reports every key as kept */
+        /* A restore gets the margin even without compression, because torc-ctl reports that every key was
+         * kept. */
+        bool is_for_restore;
     } margin;
 };
 

@@ -9,7 +9,7 @@
 /* A zeroed one is empty. A candidate is a value that value_may_compress accepts. */
 struct survey {
     bool only_compressed; /* other strings are no candidates */
-    struct acl *users;    /* nor are those that sweep_excludes */
+    struct acl *users;    /* keys that sweep_excludes for these users are no candidates */
     size_t draws;
     size_t key_count;                 /* among which the latest key was drawn */
     size_t candidate_bytes;           /* before compression */

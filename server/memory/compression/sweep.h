@@ -12,13 +12,13 @@ static inline bool sweep_excludes(struct acl *users, const struct entry *e) {
 }
 
 struct sweep_rules {
-    struct acl *users;             /* for sweep_excludes */
+    struct acl *users;             /* the restricted users, for sweep_excludes; may be NULL */
     struct value_encoder *encoder; /* borrowed; NULL: nothing is compressed, and everything decompressed */
     bool retry;                    /* try again what an earlier dictionary could not compress */
     bool at_once;                  /* compress strings that were just written, too */
     bool only_compressed;          /* leave other strings as they are */
     bool may_grow;          /* decompress a retired dictionary's strings that the encoder does not take */
-    bool excluded_may_grow; /* the same for excluded keys */
+    bool excluded_may_grow; /* decompress a retired dictionary's strings that `users` excludes */
 };
 
 /* A zeroed one is at the beginning. It holds no pointer, so anything may happen to the keys between steps. */

@@ -1,5 +1,6 @@
-/* Snapshots and the AOF carry a mark with the maxdisk of their server. A start can thus tell a forgotten
- * maxdisk from a lower maxmemory, for which it evicts as Redis does. */
+/* Snapshots and the AOF carry a mark, which records the maxdisk of the server that wrote them. If the data
+ * does not fit at startup, the mark tells whether maxdisk was forgotten or lowered, or only maxmemory was
+ * lowered. In the last case, the server evicts as Redis does. */
 #include "common/base/num.h"
 #include "common/memory/fits.h"
 #include "server/keyspace/request/unit.h"
@@ -8,7 +9,8 @@
 #include "server/memory/disk/owner_int.h"
 #include <sys/param.h>
 
-/* A start that is refused may have written an AOF by then, which must keep the loaded mark. */
+/* Writes the mark. Until disk_accept_data has accepted the data, a higher loaded mark is kept: the server may
+ * write an AOF before it refuses to start, and the next start must be refused too. */
 static void each(void *self, state_visitor *visit, void *arg) {
     const struct disk_owner *o = self;
     char digits[NUM_INT64_CHARS_MAX];
@@ -52,7 +54,8 @@ void disk_journal_mark(struct disk_owner *o) {
 
 bool disk_accept_data(struct disk_owner *o, bool may_shrink) {
     struct memory_facts facts = budget_facts(o->parts.keyspace->budget);
-    /* The load has waited for nearly all values that could leave. A small excess needs room on the disk. */
+    /* By the end of the load, nearly all values that can go to disk are there. A small excess over the memory
+     * limit is accepted only if the disk has room for it. */
     facts.used = (uint64_t)MAX(budget_used(o->parts.keyspace->budget), 0);
     facts.unmovable = 0;
     o->has_accepted_data = may_shrink || o->marked_maxdisk <= o->conf.maxdisk ||

@@ -14,7 +14,8 @@
 
 #define MARGIN_BYTES_MAX    ((int64_t)32 << 20)
 #define MEMORY_PER_NEWCOMER 512
-#define CLIENT_BYTES_MIN    ((size_t)256 << 20) /* may be exempt, or as much as the limit */
+/* Client memory is exempt up to this size, or up to the memory limit if that is larger. */
+#define CLIENT_BYTES_MIN ((size_t)256 << 20)
 
 void disk_fill_facts(const void *owner, struct memory_facts *facts) {
     const struct disk_owner *o = owner;
@@ -73,7 +74,8 @@ void disk_follow_limit(struct disk_owner *o) {
     copies_set_size(&d->copies, MIN((uint64_t)limit, (uint64_t)ks->account->used * 2));
 }
 
-/* Writers get only half of the room that the move makes, so it ends even if they outrun the disk. */
+/* Lowers spill_limit towards the memory limit by half of the `bytes` that were moved to disk. Writers get
+ * only the other half, so a lowered limit is reached even if they are faster than the disk. */
 void disk_note_freed(struct disk_owner *o, int64_t bytes) {
     struct memory_budget *b = o->parts.keyspace->budget;
     b->spill_limit -= MAX(MIN(bytes / 2, b->spill_limit - disk_memory_limit(o)), 0);
@@ -89,8 +91,8 @@ static size_t wanted_room(const struct disk_owner *o) {
     return large_claim_reply_bytes(o->disk) + o->working_bytes;
 }
 
-/* Tells queries whether values can leave for their working memory, and keeps the room that they wait for
- * until they end. It is reserved in steps, because writers wait for each. */
+/* Tells queries whether values can move to disk to free working memory, and reserves the memory that they
+ * wait for until they end. The reservation grows in steps, because writers wait until each step is free. */
 void disk_reserve_working_memory(struct disk_owner *o) {
     struct keyspace *ks = o->parts.keyspace;
     int64_t used = budget_used(ks->budget);
@@ -108,8 +110,9 @@ void disk_reserve_working_memory(struct disk_owner *o) {
 
 /* --- exemptions --- */
 
-/* Claimed values are exempt up to a bound. Beyond it writers wait while other values leave for them, but
- * nothing is evicted if none can. */
+/* Books the memory that is exempt from the limit. Values that requests have claimed are exempt up to a bound.
+ * Beyond that bound, writers wait while other values move to disk. If no value can move, the rest is exempt
+ * too, so that nothing is evicted for it. */
 void disk_count_memory(struct disk_owner *o) {
     struct disk *d = o->disk;
     struct keyspace *ks = d->keyspace;
@@ -170,8 +173,9 @@ static void measure_locks(struct disk_owner *o) {
     }
 }
 
-/* When no value can leave, requests may be what fills the memory: those of waiting writers, unsent replies,
- * and the values that are claimed, locked or busy. Evicting cold keys would free next to nothing for them. */
+/* When no value can move to disk, requests may be what fills the memory: the input of waiting writers, unsent
+ * replies, and values that are claimed, locked or busy. That memory is then made exempt, because evicting
+ * cold keys would free next to nothing. */
 void disk_exempt_requests(struct disk_owner *o, enum spill_result result) {
     const struct disk *d = o->disk;
     o->is_stuck = result == SPILL_NOTHING && d->file.limit && is_near(o);

@@ -6,7 +6,8 @@
 #include "server/memory/disk/owner_int.h"
 #include <sys/param.h>
 
-/* A server that shares a disk expects the other servers to get the same maxdisk. */
+/* The capacity for values under the new maxdisk. A server that shares a disk assumes that the other servers
+ * get the same maxdisk. */
 static uint64_t next_capacity(const struct disk_owner *o, uint32_t limit) {
     const struct memory_budget *b = o->parts.keyspace->budget;
     const struct lent_limit *lent = b->lent_disk;

@@ -171,8 +171,9 @@ static enum room_offer room_after(struct disk_owner *o, enum spill_result result
     return o->disk->is_full || lacks_values ? OFFER_NONE : OFFER_OPEN;
 }
 
-/* A load and a replica leave out no key, so they outgrow the limit. Before the kernel would kill the server,
- * they wait as for a failing disk. A full sync first drops the old data. */
+/* A load and a replica must store every key, so they can outgrow the memory limit. Before the kernel would
+ * kill the server, they are made to wait as if the disk were failing. A full sync first drops the old
+ * data. */
 static enum room_offer guard_machine(struct disk_owner *o, enum room_offer room) {
     const struct keyspace *ks = o->parts.keyspace;
     int64_t used = budget_used(ks->budget);

@@ -14,8 +14,9 @@ uint32_t disk_reachable_segments(const struct disk_owner *o) {
     return disk_segments_of(o, lent ? lent->reachable_bytes : o->conf.maxdisk);
 }
 
-/* Values that lose their room return to memory. So below its need, the file gives up one segment at a time,
- * and only while memory has room or eviction makes some. */
+/* The file's next limit, in segments. Values that no longer fit the file return to memory. So if the
+ * allotment is less than the values need, the file shrinks by one segment at a time, and only while memory
+ * has room or eviction makes some. */
 static uint32_t next_limit(const struct disk_owner *o, uint32_t needed) {
     const struct memory_budget *b = o->parts.keyspace->budget;
     const struct segments *f = &o->disk->file;
@@ -31,7 +32,8 @@ void disk_follow_share(struct disk_owner *o, enum spill_result result) {
     uint64_t occupied = segments_occupied(f);
     uint32_t needed = MAX(segments_for(occupied, f->segment_bytes), d->is_full ? f->limit + 1 : SEGMENTS_MIN);
     uint32_t limit = next_limit(o, needed), reachable = disk_reachable_segments(o);
-    if (MAX(limit, reachable) > f->limit) d->is_full = false; /* so writers wait for the other servers */
+    /* The file can grow, so writers wait for the other servers to give up space instead of evicting. */
+    if (MAX(limit, reachable) > f->limit) d->is_full = false;
     if (limit != f->limit) {
         segments_set_limit(f, limit);
         cleaner_wake(d);

@@ -10,8 +10,8 @@ struct disk_watch {
     struct stored_cursor at;
     uint64_t movable_bytes, long_sum, visits;
     double used_sum;          /* the used memory at each visit */
-    uint64_t unmovable_bytes; /* by the latest round */
-    uint64_t long_bytes;      /* of long strings in memory, likewise */
+    uint64_t unmovable_bytes; /* the result of the latest complete round */
+    uint64_t long_bytes;      /* the memory of long strings, also from that round */
     uint64_t stuck_bytes; /* the memory in use when no value could leave in this round, or the least since */
 };
 

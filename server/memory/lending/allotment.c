@@ -1,11 +1,12 @@
-/* An allotment grows into free room. If that is short, the servers give up what they can spare, each the same
- * part of it.
+/* An allotment grows into the machine's free room. If there is too little, every server gives up the same
+ * fraction of what it can spare.
  *
- * What a server needs is taken away for two reasons only. Otherwise a moment's excess of another server could
- * evict a key of any size here.
+ * A server loses room that it needs only in the two cases below. Otherwise a brief excess on another server
+ * could make this one evict a key of any size.
  *
- * Donors keep a reserve free by evicting, and the other shards grow into it. So the shards of a full cache
- * end up with equal amounts of evictable data, whichever filled first.
+ * The donors, which are the primaries with the most evictable data, keep a reserve free by evicting, and the
+ * other shards grow into it. So the shards of a full cache end up with equal amounts of evictable data,
+ * whichever filled first.
  *
  * If the machine stays over its total, the borrowers repay the excess in proportion to their loans. */
 #include "server/memory/lending/allotment.h"

@@ -10,8 +10,8 @@ struct allotment_facts {
     int64_t allotment; /* before this decision */
     int64_t held;      /* the allotment, or what the server uses if that is more */
     int64_t spare;     /* the part of `held` that it can give up without a loss */
-    int64_t entitled;  /* it gets this much whatever the others hold */
-    int64_t cap;       /* what fits into its container; at least the share */
+    int64_t entitled;  /* the server gets this much, whatever the others hold */
+    int64_t cap;       /* the largest possible allotment; at least the share */
     bool may_borrow;
     bool may_donate;
     bool must_repay; /* the machine is over its total, and waiting will not end that */

@@ -1,5 +1,6 @@
-/* The record says which servers there are, and the board has their figures, in cells that follow from their
- * ports. A server that never writes there, such as one of an older release, keeps its share to itself. */
+/* The sentinels' record lists the machine's servers. Each server publishes its figures on the board
+ * (common/io/io_board.h), in cells that are indexed by its port. A server that never writes there, such as
+ * one of an older release, neither lends nor borrows. */
 #include "server/memory/lending/ledger.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -89,7 +90,8 @@ static bool read_row(const struct ledger *l, struct ledger_row *row) {
     return is_seen;
 }
 
-/* A stopped process keeps its cells. It has nothing to spare until they change again. */
+/* A suspended process keeps its cells on the board. So a server that was asked for room, and has given up
+ * nothing for STALLED_US, counts as having nothing to spare until its allotment changes. */
 static void discount_if_stalled(struct ledger_row *row, bool is_asked, int64_t now_us) {
     bool is_late = row->asked_us && now_us - row->asked_us > STALLED_US;
     bool has_changed = row->allotment != row->asked_allotment;

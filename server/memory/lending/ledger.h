@@ -9,14 +9,15 @@ struct ledger_row {
     uint16_t port;
     unsigned group; /* its index in the record; the rows of a group are adjacent */
     bool is_primary;
-    bool has_remote_member; /* its group has one on another machine */
+    bool has_remote_member; /* its group has a member on another machine */
     int64_t share;          /* its maxmemory or maxdisk; 0: it takes no part, or was never seen */
-    int64_t allotment;      /* it stays while the server is down, because a restart loads the data again */
+    int64_t allotment;      /* kept while the server is down, because a restart loads the data again */
     int64_t evictable;      /* what its policy could evict without touching a very large key */
-    int64_t need;           /* it can spare the rest of its allotment; with a higher need, it asks for more */
+    int64_t need;           /* below `allotment`: the rest is spare; above it: the server asks for more */
     int64_t stored_share, stored_allotment; /* as of the latest ledger_print or ledger_parse */
     int64_t seen_us;
-    int64_t asked_us, asked_allotment; /* since then it has given up nothing of that, although it was asked */
+    /* When the server was asked for room, and its allotment at that time. It has given up nothing since. */
+    int64_t asked_us, asked_allotment;
 };
 
 struct ledger {
@@ -34,15 +35,15 @@ struct ledger_totals {
     int64_t room;              /* all shares, less the allotments of the other groups */
     int64_t promised;          /* the part of `room` that other servers may take without asking */
     int64_t spare;             /* what the other groups would give up if they were asked */
-    int64_t asked;             /* what they ask for */
+    int64_t asked;             /* what the other groups ask for beyond their allotments */
     int64_t borrowed;          /* what the other groups hold beyond their shares */
-    int64_t primary_allotment; /* of its own group */
+    int64_t primary_allotment; /* the allotment of this server's primary */
     bool can_borrow;           /* its own group and another one have all their servers in the ledger */
     bool has_unseen;           /* a server of this machine has no share */
     bool has_evictable;        /* a primary could evict for the others */
-    unsigned groups;           /* that may borrow */
+    unsigned groups;           /* the number of groups that may borrow */
     unsigned donors;           /* the primaries with the most evictable bytes, if another has clearly fewer */
-    int64_t surplus;           /* what this server should give up as one of them; otherwise 0 */
+    int64_t surplus;           /* what this server should give up if it is a donor; otherwise 0 */
 };
 
 /* Makes a row for each server on the host of `self`, which may be NULL. Known servers keep their figures. */

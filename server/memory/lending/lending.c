@@ -1,5 +1,5 @@
-/* A server's maxmemory and maxdisk are its shares of the machine. Of each it holds an allotment, which is its
- * limit (struct lent_limit).
+/* A server's maxmemory and maxdisk are its shares of the machine. For each of the two resources, the server
+ * holds an allotment, which is its actual limit (struct lent_limit).
  *
  *      it wants more ─► read the ledger ─► publish a higher allotment ─► read again ─► use it
  *                              └ too little is free ─► publish its need ─► the others give up what they can
@@ -7,8 +7,9 @@
  * The request that needs memory does this itself, so no writer can outrun it. Of two servers that want the
  * same bytes, at least one sees the other's allotment in its second read, and withdraws.
  *
- * A helper thread stores the ledger, for the time after a start in which servers load or are still down. It
- * also looks for the mark in the configuration, which `torc-ctl` may add or remove at any time. */
+ * A helper thread stores the ledger, for the time after a start in which servers load or are still down. That
+ * thread also checks the configuration for the line that enables lending (the mark, see
+ * common/memory/resource.h), which `torc-ctl` may add or remove at any time. */
 #include "server/memory/lending/lending.h"
 #include "common/base/log.h"
 #include "common/base/mem.h"
@@ -40,7 +41,7 @@ struct usage {
     int64_t share, used, needed;
 };
 
-/* One resource. */
+/* The state of lending for one resource, memory or disk. */
 struct pool {
     struct lending *lending;
     bool is_enabled;      /* the configuration has the mark */
@@ -53,7 +54,7 @@ struct pool {
     struct ledger_totals totals;
     struct usage is;
     bool is_starting;    /* the files are still being loaded */
-    bool awaits_room;    /* which the other servers can make */
+    bool awaits_room;    /* the server waits for room that the other servers can free */
     int64_t retry_us;    /* until then, a request does not ask again for what was refused */
     int64_t balanced_us; /* when the machine was last within its total, or had a reason not to be */
     int64_t settled_us;  /* until then, the record may lack some servers of this machine */
@@ -97,7 +98,8 @@ static int64_t as_share(uint64_t limit) {
     return limit <= IO_BOARD_VALUE_MAX ? (int64_t)limit : 0;
 }
 
-/* A full sync holds the former data beside the new, which is no reason to take memory from other shards. */
+/* The server's present share, use and need. A full sync holds the old data beside the new. That is no reason
+ * to take memory from other shards, so the use is then capped at the primary's allotment. */
 static struct usage measure(const struct pool *p) {
     const struct memory_budget *b = p->lending->budget;
     if (!is_memory(p)) return (struct usage){as_share((uint64_t)b->file.share), b->file.used, b->file.needed};
@@ -117,7 +119,8 @@ static int64_t cap_bytes(const struct pool *p) {
     return has_two_copies ? MAX(p->totals.primary_allotment, p->is.share) : IO_BOARD_VALUE_MAX;
 }
 
-/* An estimate. Very large keys are left out: evicting one would free far more than another shard needs. */
+/* Estimates how much the eviction policy could free. Very large keys are left out, because evicting one would
+ * free far more than another shard needs. */
 static int64_t evictable_bytes(const struct pool *p) {
     const struct keyspace *ks = p->lending->keyspace;
     if (ks->conf.maxmemory_policy == EVICT_NONE || keyspace_imports(ks) || p->lending->is_restored) return 0;
@@ -204,8 +207,7 @@ static struct allotment_limits read_limits(struct pool *p, bool is_lowered) {
     if (move_is_active(&l->guard->record.move)) l->freed_us = now_us + FREE_US;
     bool is_moving = now_us < l->freed_us; /* so some keys are on two shards */
     p->totals = ledger_read(&p->ledger, now_us);
-    p->totals.surplus =
-        usable_bytes(p, p->totals.surplus); /* or shards would pass one segment back and forth */
+    p->totals.surplus = usable_bytes(p, p->totals.surplus); /* or shards would trade one segment forever */
     if (is_lowered) p->settled_us = p->limit_before_move = 0;
     bool may_lack_shares = p->totals.has_unseen || now_us < p->settled_us;
     if (held <= p->totals.room || is_moving || p->is_starting || may_lack_shares) p->balanced_us = now_us;
@@ -222,7 +224,8 @@ static struct allotment_limits read_limits(struct pool *p, bool is_lowered) {
     return allotment_limits(&facts, &p->totals);
 }
 
-/* Publishes the allotment and the need. The server asks for `goal` once half of its headroom is used up. */
+/* Publishes the allotment and the need in the ledger. The server asks the others for `goal` only once half of
+ * its headroom is used up. */
 static bool publish(struct pool *p, int64_t allotment, int64_t goal) {
     int64_t held = held_bytes(p, allotment);
     bool asks = allotment < goal && allotment < (least_allotment(p) + goal) / 2;
@@ -240,7 +243,7 @@ static void update_in_group(struct pool *p, bool is_lowered) {
         goal =
             MAX(goal, p->is.needed + allotment_headroom(share, p->is.needed, limits.reachable, &p->totals));
     int64_t wanted = MAX(goal, MIN(preferred_allotment(p), limits.fair));
-    if (is_memory(p)) wanted = MAX(wanted, p->is.used); /* until the values have left */
+    if (is_memory(p)) wanted = MAX(wanted, p->is.used); /* until values have moved to disk */
     int64_t allotment = num_clamp(wanted, 0, limits.now);
     if (allotment > former) {
         if (publish(p, allotment, MIN(goal, limits.reachable)))
@@ -281,7 +284,8 @@ static void update_outside_group(struct pool *p, bool has_new_share) {
     *p->lent = p->is.share && (has_loan || loads) ? &p->limit : NULL;
 }
 
-/* If the shares exceed its container, the server is taken to have that container to itself. */
+/* Sums the figures of the machine's other servers. If all shares together exceed this server's memory, the
+ * server is assumed to run in a container of its own, without neighbours. */
 static struct neighbours find_neighbours(const struct pool *p) {
     struct neighbours n = {0};
     for (unsigned i = 0; i < p->ledger.count; i++) {
@@ -346,15 +350,16 @@ static bool has_changed(const struct pool *p) {
             MAX(llabs(now.used - p->is.used), llabs(now.needed - p->is.needed)) > allotment_step(now.share));
 }
 
-/* Restored keys may fill the reserve, which only writes need. So a restored shard shows nothing evictable,
- * until it is written to or sees that another one has been. Returns whether that state has changed. */
+/* Restored keys may fill the machine's reserve of free memory, which only writes need. So a restored shard
+ * reports no evictable bytes until it gets a write, or sees another shard report some. Returns whether
+ * is_restored has changed. */
 static bool follow_restore(struct lending *l) {
     bool was_restored = l->is_restored;
     if (keyspace_imports(l->keyspace)) {
         l->is_restored = true;
         l->restored_dirty = l->keyspace->dirty;
     } else if (was_restored) {
-        l->is_restored = l->keyspace->dirty <= l->restored_dirty; /* a snapshot lowers it */
+        l->is_restored = l->keyspace->dirty <= l->restored_dirty; /* a snapshot lowers `dirty` */
         l->restored_dirty = l->keyspace->dirty;
         POOLS_FOR(p, l) {
             l->is_restored &= !p->totals.has_evictable;
@@ -375,7 +380,8 @@ static void follow_changes(void *self, struct loop *loop) {
     }
 }
 
-/* An idle server must notice that other shards ask for what it can spare, or take the reserve of donors. */
+/* An idle server needs ticks to notice that other shards ask for its spare room, or that they use up the
+ * reserve that it keeps free as a donor (allotment.c). */
 static bool needs_ticks(void *self) {
     struct lending *l = self;
     POOLS_FOR(p, l) {
@@ -465,7 +471,8 @@ static void start_pool(struct pool *p, struct slice stored) {
     ledger_parse(&p->ledger, stored);
     const struct ledger_row *own = p->ledger.own;
     if (own == NULL && (!p->is_enabled || p->lending->has_open_failed)) return;
-    /* Without the mark, only a loan outlasts the restart, and not a former, higher share. */
+    /* The stored allotment is restored if lending is enabled. If it is not, the allotment is restored only if
+     * it includes borrowed room, so that a lowered maxmemory or maxdisk takes effect at the restart. */
     if (own && (p->is_enabled || own->allotment > own->share)) p->former_allotment = own->allotment;
     p->is_starting = true;
     update(p);
