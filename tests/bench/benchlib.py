@@ -371,8 +371,9 @@ def machine():
 
 def table(header, rows):
     """A Markdown table; cells that are numbers stand right."""
-    lines = ["| " + " | ".join(header) + " |",
-             "|" + "|".join("---" if i == 0 else "---:" for i in range(len(header))) + "|"]
+    rows = list(rows)
+    is_text = [i == 0 or all(str(row[i])[:1].isalpha() for row in rows if i < len(row)) for i in range(len(header))]
+    lines = ["| " + " | ".join(header) + " |", "|" + "|".join("---" if text else "---:" for text in is_text) + "|"]
     lines += ["| " + " | ".join(str(c) for c in row) + " |" for row in rows]
     return "\n".join(lines)
 
