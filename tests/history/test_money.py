@@ -137,7 +137,8 @@ def test_every_moment_is_one_cut(sandbox, rng, skew_s):
     for teller in tellers:
         teller.start()
     steps = [bank.add_shard, bank.lose_folder, *[bank.crash, bank.hand_over, bank.restart] * 2, *[bank.move, bank.change_pin, bank.rewrite] * 4]
-    for step in rng.sample(steps, len(steps)):
+    rng.shuffle(steps)
+    for step in steps:
         begun = time.time()
         step()
         bank.deployment.wait_until_healthy()
