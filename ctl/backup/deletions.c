@@ -1,6 +1,5 @@
 /* Reads the increments of each shard once, and counts the flushes and the deleted keys of each second. A
- * burst is a run of seconds with far more deletions than the median second, so steady expiry and eviction
- * make none. */
+ * burst is a run of seconds with far more deletions than usual, so steady expiry and eviction make none. */
 #include "ctl/backup/deletions.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
@@ -11,7 +10,9 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#define BURST_FACTOR 10 /* times the median, or times one key */
+#define USUAL_S      600 /* the usual count is the median of so many earlier seconds, and at least 1 */
+#define BUSY_FACTOR  2   /* each second of a burst has more than this multiple of the usual count */
+#define BURST_FACTOR 10  /* and the whole burst has at least this multiple */
 #define BURSTS_SHOWN 20
 
 enum kind { DELETION, FLUSHALL, FLUSHDB, SWAPDB, KINDS };
@@ -127,29 +128,45 @@ static void sort(struct events *e, int (*order)(const void *, const void *)) {
     if (e->count) qsort(e->all, e->count, sizeof(*e->all), order);
 }
 
-/* Reduces the deletions of single seconds to the largest bursts. Returns the number of all bursts. */
-static size_t find_bursts(struct events *e, const struct moments *all) {
-    uint64_t seconds = 0;
-    for (size_t i = 0; i < all->count; i++)
-        seconds += (uint64_t)(all->ranges[i].last - all->ranges[i].first + 1);
-    sort(e, by_falling_count);
-    uint64_t least = BURST_FACTOR * (seconds / 2 < e->count ? e->all[seconds / 2].count : 1);
-    sort(e, by_time);
-    size_t bursts = 0;
-    for (size_t i = 0; i < e->count; i++) {
-        struct event *last = bursts ? &e->all[bursts - 1] : NULL;
-        if (e->all[i].count < least) continue;
-        if (last && last->at_s + last->seconds == e->all[i].at_s) {
-            last->seconds++;
-            last->count += e->all[i].count;
-        } else {
-            e->all[bursts++] = e->all[i];
+static int by_size(const void *one, const void *other) {
+    uint64_t a = *(const uint64_t *)one, b = *(const uint64_t *)other;
+    return (a > b) - (a < b);
+}
+
+/* For the second of event `i`. At the start of the history, later seconds stand in for the earlier ones. */
+static uint64_t usual_count(const struct events *e, size_t i, const struct moments *all) {
+    int64_t first_s = MAX(all->ranges[0].first, e->all[i].at_s - USUAL_S + 1);
+    uint64_t counts[USUAL_S];
+    size_t seconds = 0;
+    while (i && e->all[i - 1].at_s >= first_s)
+        i--;
+    for (int64_t at_s = first_s; at_s < first_s + USUAL_S; at_s++)
+        if (moments_have(all, at_s))
+            counts[seconds++] = i < e->count && e->all[i].at_s == at_s ? e->all[i++].count : 0;
+    qsort(counts, seconds, sizeof(*counts), by_size);
+    return MAX(counts[(seconds - 1) / 2], 1);
+}
+
+/* `e` has the deletions of single seconds, in their order. A burst starts in the middle of a second, where
+ * its first deletions may be too few to stand out. So it includes the second before, if that has any. */
+static void find_bursts(const struct events *e, const struct moments *all, struct events *bursts) {
+    for (size_t i = 0, end; i < e->count; i = MAX(end, i + 1)) {
+        uint64_t usual = usual_count(e, i, all);
+        struct event burst = {.at_s = e->all[i].at_s};
+        for (end = i; end < e->count && e->all[end].at_s == burst.at_s + burst.seconds &&
+                      e->all[end].count > BUSY_FACTOR * usual_count(e, end, all);
+             end++) {
+            burst.seconds++;
+            burst.count += e->all[end].count;
         }
+        if (burst.count < BURST_FACTOR * usual) continue;
+        if (i && e->all[i - 1].at_s == burst.at_s - 1) {
+            burst.at_s--;
+            burst.seconds++;
+            burst.count += e->all[i - 1].count;
+        }
+        add_event(bursts, burst);
     }
-    e->count = bursts;
-    sort(e, by_falling_count);
-    e->count = MIN(bursts, BURSTS_SHOWN);
-    return bursts;
 }
 
 /* --- the output --- */
@@ -192,19 +209,22 @@ static void print_moments(const struct ctl *c, const struct moments *all) {
 }
 
 static void print_events(const struct ctl *c, struct events *found, const struct moments *all) {
-    struct events deletions = {0}, shown = {0};
+    struct events deletions = {0}, bursts = {0}, shown = {0};
     sort(found, by_time);
     for (size_t i = 0; i < found->count; i++)
         add_event(found->all[i].kind == DELETION ? &deletions : &shown, found->all[i]);
-    size_t bursts = find_bursts(&deletions, all);
-    for (size_t i = 0; i < deletions.count; i++)
-        add_event(&shown, deletions.all[i]);
+    find_bursts(&deletions, all, &bursts);
+    sort(&bursts, by_falling_count);
+    for (size_t i = 0; i < MIN(bursts.count, BURSTS_SHOWN); i++)
+        add_event(&shown, bursts.all[i]);
     sort(&shown, by_time);
     ctl_say(c, shown.count ? "With one of these times, --as-of gives the data from just before the event:\n"
                            : "It has no flush, and no burst of deletions.\n");
     for (size_t i = 0; i < shown.count; i++)
         print_event(c, &shown.all[i]);
-    if (bursts > deletions.count) ctl_say(c, "%zu smaller bursts are left out.\n", bursts - deletions.count);
+    if (bursts.count > BURSTS_SHOWN)
+        ctl_say(c, "%zu smaller bursts are left out.\n", bursts.count - BURSTS_SHOWN);
+    mem_free(bursts.all);
     mem_free(deletions.all);
     mem_free(shown.all);
 }

@@ -4,6 +4,7 @@ import pathlib
 import struct
 import subprocess
 import time
+from datetime import datetime
 
 import pytest
 import redis
@@ -162,7 +163,8 @@ def test_damage_is_refused_with_the_nearest_moments(sandbox, server, target, dam
 
 
 def test_check_notices_a_lost_file(sandbox, server):
-    next_moment(), next_moment()
+    next_moment()
+    next_moment()
     write_versions(server, 3)
     (server.folder / "appendonlydir/appendonly.aof.2.incr.aof").unlink()
     server.restart()
@@ -188,10 +190,12 @@ def test_it_gives_way_before_the_disk_fills(sandbox):
 def test_the_list_has_flushes_and_bursts(sandbox, server):
     server.client().mset({"key:%d" % i: 1 for i in range(500)})
     server.run("DEL", "key:0")
+    next_moment()
     burst = next_moment()
     server.run("DEL", *("key:%d" % i for i in range(1, 301)))
     rewrite(server)
-    next_moment(), next_moment()
+    next_moment()
+    next_moment()
     flush = next_moment()
     server.client(db=2).flushdb()
     server.run("FLUSHALL")
@@ -199,6 +203,19 @@ def test_the_list_has_flushes_and_bursts(sandbox, server):
     assert [(event["event"], event.get("keys"), event.get("database")) for event in found] == [
         ("deletions", 300, None), *sorted([("FLUSHALL", None, None), ("FLUSHDB", None, 2)], reverse=found[1]["time"] != found[2]["time"])]
     assert iso(burst) <= found[0]["time"] < iso(flush) <= found[1]["time"]
+
+
+def test_a_burst_among_steady_deletions_is_listed_from_its_start(sandbox, server, target):
+    """The burst has only a few times the usual deletions in each second, and fewer still in its first."""
+    client, doomed = server.client(), ["doomed:%d" % i for i in range(325)]
+    client.mset(dict.fromkeys(doomed, 1))
+    for keys in [[]] * 8 + [doomed[:5]] + [doomed[i:i + 80] for i in range(5, len(doomed), 80)]:
+        next_moment()
+        sessions = ["session:%d" % i for i in range(20)]
+        client.pipeline().mset(dict.fromkeys(sessions, 1)).delete(*sessions, *keys).execute()
+    next_moment()
+    burst = next(event for event in events(ctl_at(sandbox, server, "--json", "backup", "--as-of", "list").output) if "time" in event)
+    assert set(strings_as_of(sandbox, server, int(datetime.fromisoformat(burst["time"]).timestamp()), target)) == set(doomed)
 
 
 @pytest.mark.parametrize("text, meaning", [
@@ -217,7 +234,8 @@ def test_a_clock_that_was_far_ahead_leaves_a_gap(sandbox, target):
     server = sandbox.server(*HISTORY, env={"LD_PRELOAD": sandbox.preload_library(ROOT / "tests/failover/clock.c"), "TORC_TEST_CLOCK": str(offset)})
     wait_for_history(server)
     moment, = write_versions(server, 1)
-    next_moment(), next_moment()
+    next_moment()
+    next_moment()
     for offset_s in (600, 0):
         with open(offset, "r+b") as file:
             file.write(struct.pack("q", offset_s))
