@@ -19,13 +19,13 @@ static void remove_lost_sources(struct moments *m, struct slice sources, const s
         if (group.len == 0 || (record && record_group(record, group) == NULL)) moments_remove(m, 0, stamp_s);
 }
 
-/* The moment from which the shard has had keys of its own. */
-static int64_t needed_since_s(struct slice primary, int64_t began_s) {
+/* The moment from which the shard has had keys of its own; 0 for a server that is no shard. */
+static int64_t owner_since_s(struct slice primary) {
     struct slice sources = info_text_field(primary, "history_sources"), group;
     int64_t first_s = info_text_has(primary, "history_sources") ? MOMENT_LAST : 0;
     for (int64_t stamp_s; history_sources_next(&sources, &stamp_s, &group);)
         first_s = MIN(first_s, stamp_s + 1);
-    return MAX(first_s, began_s + START_S);
+    return first_s;
 }
 
 void history_reach_add(struct history_reach *r, struct slice primary, const struct moments *moments,
@@ -33,12 +33,13 @@ void history_reach_add(struct history_reach *r, struct slice primary, const stru
     int64_t window_s = info_text_int(primary, "history_seconds"),
             clock_s = info_text_int(primary, "history_clock"),
             began_s = info_text_int(primary, "history_began"), since_s = moments_unbroken_since(moments);
-    bool is_young = began_s > clock_s - window_s, is_whole = since_s <= needed_since_s(primary, began_s);
+    int64_t owner_s = owner_since_s(primary);
+    bool is_young = began_s > clock_s - window_s, is_whole = since_s <= MAX(owner_s, began_s + START_S);
     bool is_starting = is_young && clock_s <= began_s + START_S;
     struct moments own = {0};
     moments_add_all(&own, moments);
-    /* An added shard need not have the moments before its start. */
-    if (is_whole && (is_young || since_s > began_s + START_S) && info_text_has(primary, "history_sources"))
+    /* A shard that got its first slots after its history began need not have the earlier moments. */
+    if (is_whole && owner_s > began_s && (is_young || since_s > began_s + START_S))
         moments_add(&own, 0, since_s);
     remove_lost_sources(&own, info_text_field(primary, "history_sources"), record);
     if (r->shards++ == 0) moments_add(&r->moments, 0, MOMENT_LAST);
