@@ -22,8 +22,16 @@ static bool will_append(struct apply *a, const struct wanted *w) {
 }
 
 static const struct buf *ask_memory(struct apply *a, const struct layout_process *p) {
-    return apply_reach(a, p) ? ctl_command(&a->link, "INFO", "memory", "keyspace", "replication", NULL)
-                             : NULL;
+    return apply_reach(a, p)
+               ? ctl_command(&a->link, "INFO", "memory", "keyspace", "replication", "persistence", NULL)
+               : NULL;
+}
+
+static int64_t history_since_s(struct slice info) {
+    int64_t reach_s = info_text_int(info, "history_reach_seconds");
+    if (reach_s == 0) return INT64_MAX;
+    return reach_s >= info_text_int(info, "history_seconds") ? 0
+                                                             : info_text_int(info, "history_clock") - reach_s;
 }
 
 void outcome_survey(struct apply *a) {
@@ -33,6 +41,7 @@ void outcome_survey(struct apply *a) {
         struct slice info = ctl_reply_bytes(ask_memory(a, p));
         o->memory = memory_facts_read(info);
         o->machine_bytes = (uint64_t)info_text_int(info, "total_system_memory");
+        o->history_since_s = history_since_s(info);
         o->limits[RESOURCE_MEMORY] = o->memory.maxmemory;
         o->limits[RESOURCE_DISK] = o->memory.maxdisk;
     }

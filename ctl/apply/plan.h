@@ -64,6 +64,8 @@ struct observed {
     bool is_uncompared;         /* it may be running, with passwords that are unknown */
     struct memory_facts memory; /* of a server that answers; otherwise zeroed */
     uint64_t machine_bytes;
+    int64_t
+        history_since_s; /* the start of its history; 0: it has the whole window; INT64_MAX: it has none */
     uint64_t
         limits[RESOURCES]; /* its maxmemory and maxdisk; once it is compared, those that the file gives it */
 };

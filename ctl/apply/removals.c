@@ -137,6 +137,24 @@ static bool are_fewer_shards_risky(struct apply *a) {
     return true;
 }
 
+/* A server that joins gets the data, but not the history. */
+static bool loses_history(struct apply *a, const struct layout_process *p) {
+    const struct observed *leaving = observed_of(a, p);
+    if (p->kind != PROCESS_SERVER || !leaving->answers || leaving->history_since_s == INT64_MAX) return false;
+    LAYOUT_FOR(other, &a->layout) {
+        const struct observed *o = observed_of(a, other);
+        if (other->kind == PROCESS_SERVER && other->group == p->group && other->state == LAYOUT_STAYS &&
+            o->answers && o->history_since_s <= leaving->history_since_s)
+            return false;
+    }
+    plan_note(&a->notices,
+              "The servers that leave %s have moments of the history that no remaining server has, so "
+              "'backup --as-of' loses them. To keep them, replace one machine first, and the others once "
+              "its servers have run for as long as 'history'.",
+              a->layout.groups[p->group].name);
+    return true;
+}
+
 /* A process that only moves to even out the machines takes nothing away. */
 static bool is_departure_risky(struct apply *a, const struct layout_process *p) {
     if (a->is_repeated || (p->machine >= 0 && a->d->machines[p->machine].runs[p->kind])) return false;
@@ -160,7 +178,8 @@ void removals_judge(struct apply *a) {
         struct step *step = &a->steps[i];
         if (!step->removes) continue;
         if (step->process) {
-            step->shrinks = step->shrinks || is_departure_risky(a, step->process);
+            step->shrinks =
+                loses_history(a, step->process) || step->shrinks || is_departure_risky(a, step->process);
         } else if (first_shard) {
             step->shrinks = first_shard->shrinks;
         } else {

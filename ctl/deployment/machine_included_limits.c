@@ -1,4 +1,5 @@
 /* The note is a file in the server's folder, with lines as in a configuration. */
+#include "common/backup/moments.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/io/io_private_file.h"
@@ -10,7 +11,7 @@
 #define NOTE_NAME "torc.limits"
 #define REACH_MS  1000
 
-static const char *const names[] = {"maxmemory", "maxdisk", "appendonly", "save", NULL};
+static const char *const names[] = {"maxmemory", "maxdisk", "appendonly", "save", "history", NULL};
 
 static void ask_values(struct ctl_link *link, struct buf *out) {
     struct buf value = {0};
@@ -50,6 +51,7 @@ static int64_t protection(const char *name, const char *value) {
     int64_t bytes;
     if (strcmp(name, "appendonly") == 0) return strcasecmp(value, "yes") == 0;
     if (strcmp(name, "save") == 0) return value[0] != '\0';
+    if (strcmp(name, "history") == 0) return span_seconds(value);
     if (!num_parse_memory(value, strlen(value), &bytes)) return INT64_MAX;
     return bytes == 0 && strcmp(name, "maxmemory") == 0 ? INT64_MAX : bytes;
 }

@@ -1,6 +1,7 @@
 /* A restart never applies what `apply` would refuse. Only `apply` sees all the data, moves keys first, and
  * asks. So until it has accepted an edited file, a server's configuration keeps each value that protects the
  * data. */
+#include "common/backup/moments.h"
 #include "common/base/num.h"
 #include "common/base/split.h"
 #include "common/conf/conf_managed.h"
@@ -82,6 +83,14 @@ static void keep_append_only_file(struct buf *old, struct deployment_options *op
     buf_deinit(&former);
 }
 
+static void keep_history(struct buf *old, struct deployment_options *options) {
+    struct buf former = {0};
+    if (span_seconds(deployment_options_find(options, "history")) <
+        span_seconds(render_read_value(old, "history", &former)))
+        deployment_options_add(options, "history", buf_cstr(&former), 1); /* stays in the label too */
+    buf_deinit(&former);
+}
+
 static void keep_save_points(const struct local_process *local, struct deployment_options *options) {
     const char *save = deployment_options_find(options, "save");
     struct deployment_options former = {0};
@@ -113,4 +122,5 @@ void machine_keep_limits(const struct machine *m, const struct layout *l, const 
     if (p->state == LAYOUT_JOINS) return;
     keep_save_points(&local, options);
     keep_append_only_file(old, options);
+    keep_history(old, options);
 }

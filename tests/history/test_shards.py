@@ -1,6 +1,7 @@
 """The history of a deployment: one cut across its shards."""
 import json
 import re
+from datetime import datetime
 
 import pytest
 
@@ -139,6 +140,60 @@ def test_apply_asks_before_it_gives_up_history(sandbox, edit):
     deployment.settings.update(edit)
     deployment.write()
     assert "add --shrink" in deployment[0].ctl("apply", "--yes", check=False).stdout
+
+
+@pytest.mark.parametrize("edit", [{"history": "1s"}, {}], ids=["shorter", "deleted"])
+def test_a_restart_keeps_the_history_until_apply_has_accepted_the_edit(sandbox, edit):
+    deployment = FileDeployment(sandbox, machines=1, shards=1, history="6h")
+    deployment.up()
+    machine = deployment[0]
+    server = machine.client(deployment.settings["ports"]["server"])
+    wait_until(lambda: server.info("persistence")["history_reach_seconds"], "the history has begun")
+    moment = next_moment()
+    del deployment.settings["history"]
+    deployment.settings.update(edit)
+    deployment.write()
+    for _ in range(2):
+        deployment.down()
+        assert "apply" in deployment.up()[0]
+    machine.ctl("backup", sandbox.folder / "backup", "--as-of", moment)
+    assert "add --shrink" in machine.ctl("apply", "--yes", check=False).stdout
+    machine.ctl("apply", "--yes", "--shrink")
+    deployment.down()
+    deployment.up()
+    server.connection_pool.disconnect()
+    assert server.config_get("history") == {"history": edit.get("history", "0")}
+
+
+def test_apply_asks_before_the_last_server_with_the_history_leaves(sandbox):
+    deployment = FileDeployment(sandbox, shards=1, replicas=2, history="6h")
+    deployment.up()
+    server = deployment[0].client(deployment.settings["ports"]["server"])
+    wait_until(lambda: server.info("persistence")["history_reach_seconds"], "the history has begun")
+    new = [deployment.add_machine() for _ in range(3)]
+    deployment.write()
+    deployment.up(*new)
+    machines = deployment.settings["machines"]
+    for machine in machines[:3]:
+        machine["run"] = ["sentinel"]
+    deployment.write()
+    output = new[0].ctl("apply", "--dry-run", check=False).stdout
+    assert "that no remaining server has" in output, output
+
+
+def test_a_history_that_was_off_claims_no_earlier_moment(sandbox):
+    deployment, target = start(sandbox), sandbox.server()
+    for server in deployment.servers:
+        server.run("CONFIG", "SET", "history", 0)
+    next_moment()
+    off = next_moment()
+    for server in deployment.servers:
+        server.run("CONFIG", "SET", "history", "1h")
+        next_moment()
+    wait_for_history(*deployment.servers)
+    moments, = (event for event in events(deployment.order("--json", "backup", "--as-of", "list")) if event["event"] == "moments")
+    first = int(datetime.fromisoformat(moments["first"]).timestamp())
+    assert first > off and strings_as_of(sandbox, deployment, first, target) == {}
 
 
 def test_the_file_refuses_a_history_without_the_append_only_file(sandbox):
