@@ -276,6 +276,7 @@ def test_the_manuals_commands(sandbox):
     remote.mkdir()
     operator.variables.update(SENTINELS=deployment.sentinel_addresses(), BACKUPS=str(sandbox.folder / "backups"))
     (start,), (end,) = (page_blocks("backup.md", heading) for heading in ("Schedule backups", "End the schedule"))
+    start, end = (block._replace(commands=block.commands.replace("torc-ctl ", "torc-ctl -s $SENTINELS ")) for block in (start, end))  # no deployment file
     path = os.pathsep.join([str(rclone.parent), str(sandbox.build), os.environ["PATH"]])
     scheduler = sandbox.spawn("scheduler", "sh", "-c", "exec " + start.commands, env={**operator.variables, "PATH": path}, cwd=sandbox.folder)
     wait_for_report(deployment.servers[0], "last_good")
