@@ -11,7 +11,8 @@
 #include <unistd.h>
 
 #define BACKLOG_DEFAULT 511
-#define BIND_TRIES      60 /* times 5 ms */
+#define CHECK_TRIES     60  /* times 5 ms. A check often meets a port that a living process has */
+#define BIND_TRIES      400 /* the same for a start, which fails without the port */
 
 static void set_option(int fd, int level, int option, int value) {
     /* Options that a kind of socket does not know are of no use to it either. */
@@ -55,7 +56,7 @@ int io_listen_check(const struct io_addr *addr) {
     if (fd < 0) return errno;
     set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
     if (addr->sa.ss_family == AF_INET6) set_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1);
-    int error = bind_patiently(fd, addr, 0, BIND_TRIES);
+    int error = bind_patiently(fd, addr, 0, CHECK_TRIES);
     close(fd);
     return error;
 }

@@ -206,7 +206,7 @@ int io_listen_check(const struct io_addr *addr);
  * Never waits. 0 or an errno. */
 int io_datagram_send(const char *path, const char *bytes, size_t len);
 /* Binds, listens and starts accepting. TCP_NODELAY is on for all accepted sockets. 0 or an errno; a TCP port
- * that is in use is tried for 0.3 s, since the socket of a process just killed may outlive it that long;
+ * that is in use is tried for 2 s, since the socket of a process just killed may outlive it that long;
  * `at_once` forgoes that. */
 int io_listen(struct io *io, struct io_listener *l, const struct io_listen_options *options,
               void (*on_accept)(struct io_listener *l, int socket));
