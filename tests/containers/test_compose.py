@@ -132,5 +132,5 @@ def test_up_leaves_root_and_needs_only_its_volume(sandbox, network):
     service = Service(sandbox, *network.add_machines(1), settings, image=built_image(sandbox, "redis")).start()
     wait_until(lambda: service.assert_running() or "Ready: " in service.log(), "it is ready")
     assert service.execute("redis-cli", "MSET", "a", "1", "b", "2").stdout == "OK\n"
-    assert {uid for uid, _, _ in service.processes()} == {USERS["redis"]}
+    assert {uid for uid, state, _ in service.processes() if state != "Z"} == {USERS["redis"]}  # tini may not have collected `find` yet
     assert service.stop() == 0
