@@ -143,6 +143,7 @@ def test_every_moment_is_one_cut(sandbox, rng, skew_s):
         step()
         bank.deployment.wait_until_healthy()
         wait_until(lambda t=begun: time.time() > t + 2.6, "a few moments have passed")
+    wait_until(lambda: time.time() > first + 50, "there are enough moments")
     for teller in tellers:
         teller.stops.set()
         teller.join()
