@@ -528,6 +528,19 @@ def test_a_read_of_all_keys_is_repeated_after_unconfirmed(sandbox, command, repl
     assert reader.read() == reply
 
 
+def test_watch_is_repeated_after_unconfirmed(sandbox):
+    deployment = start(sandbox)
+    primary, watcher = deployment.primary("a"), deployment.proxy.connect()
+    primary.run("CONFIG", "SET", "min-replicas-ack", 3, "min-replicas-ack-timeout", 50)
+    assert read_or_error(send(primary.connect(), "SET", "job", 1)).startswith("UNCONFIRMED")
+    watcher.send("WATCH", "job")
+    wait_until(lambda: primary.info("errorstats")["errorstat_UNCONFIRMED"] != "count=1", "WATCH is refused too")
+    primary.run("CONFIG", "SET", "min-replicas-ack", 0)
+    assert watcher.read() == b"OK"
+    deployment.proxy.run("SET", "job", 2)
+    assert multi(watcher, ["GET", "job"]) is None
+
+
 def test_a_batch_outlasts_a_crash_before_its_first_command(sandbox):
     """A batch waits for the reply to its MULTI if no earlier batch has used the connection."""
     deployment = start(sandbox, {"a": 1, "b": 1, "c": 3})

@@ -232,7 +232,7 @@ static void note_refusal(struct sending *s, struct watched *key, const struct re
         note_error(s, SLICE(""), true);
     } else {
         bool may_pass = request_has_error(r, ERROR_READONLY) || request_has_error(r, ERROR_CLUSTERDOWN) ||
-                        request_has_error(r, ERROR_MAY_HAVE_RUN);
+                        request_has_error(r, ERROR_MAY_HAVE_RUN) || request_has_error(r, ERROR_UNCONFIRMED);
         note_error(s, buf_slice(&r->reply), !may_pass || !redirect_may_wait(c->servers, r->place));
     }
 }
