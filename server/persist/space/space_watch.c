@@ -21,14 +21,16 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#define IDLE_PROBE_US 5000000 /* other programs fill the disk too */
+#define IDLE_PROBE_US  5000000 /* other programs fill the disk too */
+#define DATA_BYTES_MIN (1 << 20)
 
 /* --- the size of the next snapshot or base --- */
 
-/* With every value in memory, and none compressed. Never 0. */
+/* With every value in memory, and none compressed. File sizes are divided by it, so it has a minimum: the
+ * used memory of a small server is an estimate that can touch 0. */
 static uint64_t data_bytes(const struct space_watch *w) {
     struct memory_facts f = budget_facts(w->aof->parts.keyspace->budget);
-    return MAX(f.used + f.cold + compression_saved_bytes(w->compression), 1);
+    return MAX(f.used + f.cold + compression_saved_bytes(w->compression), DATA_BYTES_MIN);
 }
 
 /* Data that came after the latest file may not compress as well as that did. */
