@@ -7,8 +7,12 @@ def test_a_snapshot_evicts_nothing_when_cold_keys_fill_the_memory(sandbox, rng):
     client = server.client()
     while client.info("stats")["evicted_keys"] < 1000:
         client.mset({rng.randbytes(200): rng.randbytes(800) for _ in range(50)})
-    client.delete(*client.scan(count=100)[1])  # room for the snapshot's own structs
-    wait_until(lambda: client.info("memory")["disk_keys"] == client.dbsize(), "all values have left")
+    while True:
+        client.delete(*client.scan(count=100)[1])
+        wait_until(lambda: client.info("memory")["disk_keys"] == client.dbsize(), "all values have left")
+        memory = client.info("memory")
+        if memory["used_memory"] - memory["mem_not_counted_for_evict"] < memory["maxmemory"] - 24000:  # room for the snapshot's own structs
+            break
     keys = client.dbsize()
     client.pipeline(transaction=False).bgsave().ping().ping().execute()
     wait_until(lambda: not client.info("persistence")["rdb_bgsave_in_progress"], "the snapshot is saved")
