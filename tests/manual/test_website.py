@@ -29,7 +29,7 @@ USERS_WORDS = {
     "guides/messages": ["keyspace notifications", "client-side caching"],
     "guides/proxy": ["sharding", "hash tags"],
     "guides/search": ["RediSearch", "vector database"],
-    "operations/backup": ["point-in-time recovery"],
+    "operations/history": ["point-in-time recovery"],
     "operations/deployment": ["high availability"],
     "operations/disk": ["tiered storage", "Redis on Flash"],
     "operations/failures": ["split brain"],
