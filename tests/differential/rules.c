@@ -312,6 +312,7 @@ static const struct exception exceptions[] = {
     {"transfer|drain", 0, -1, GENERATE_NEVER, NULL, "tests/backup sends it"},
     {"transfer|hold", 0, -1, GENERATE_NEVER, NULL, "tests/backup sends it"},
     {"transfer|import", 0, -1, GENERATE_NEVER, NULL, "tests/backup sends it"},
+    {"transfer|read", 0, -1, GENERATE_NEVER, NULL, "tests/history sends it"},
     {"transfer|rebuilt", 0, -1, GENERATE_NEVER, NULL, "tests/history sends it"},
     {"transfer|save", 0, -1, GENERATE_NEVER, NULL, "tests/backup sends it"},
     {"transfer|claim", 0, -1, GENERATE_NEVER, NULL, "tests/operations sends it"},
