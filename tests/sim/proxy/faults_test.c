@@ -21,8 +21,8 @@
 #include <cmocka.h>
 
 #define SECOND         1000000
-#define MEMORY_MAX     (16 * 1024 * 1024) /* a greedy client, and what other threads keep for reuse */
-#define MEMORY_GREEDY  (9 * 1024 * 1024)  /* 1,024 replies under way, and 1 MB that was not taken */
+#define MEMORY_MAX     (12 * 1024 * 1024)
+#define MEMORY_GREEDY  (9 * 1024 * 1024) /* 1,024 replies under way, and 1 MB that was not taken */
 #define FINISH_SECONDS 40
 #define MOVE_SEEDS     (UINT64_C(1) << 62) /* higher seeds begin with many slot moves */
 #ifdef TORC_SANITIZED
