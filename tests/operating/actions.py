@@ -185,7 +185,6 @@ def edit_appendonly(step, settings):
 
 
 def edit_ports(step, settings):
-    step.leaves_unconfirmed |= bool(settings.get("acks"))  # `up` restarts all machines at once, so the replicas may stop before their primary
     settings["ports"] = {"server": step.rng.randrange(7100, 9000), "sentinel": step.rng.randrange(26400, 27000)}
 
 
