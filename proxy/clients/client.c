@@ -190,8 +190,10 @@ void client_advance(struct client *c) {
         note(c->clients, r);
         if (needs_replied_hook(c)) c->clients->hooks->replied(c, r);
         if (unlikely(r->misread_fields != 0) && r->reply.len) remove_misread_fields(r);
-        if (r->reply.len && likely(!(r->flags & REQUEST_MUTE)))
+        if (r->reply.len && likely(!(r->flags & REQUEST_MUTE))) {
+            if (unlikely(r->may_take) && strchr("*%~", r->reply.ptr[0])) c->outage.is_worker = true;
             resp_raw(&c->out.writer, r->reply.ptr, r->reply.len);
+        }
         if (unlikely(c->pushes.len != 0)) release_pushes(c);
         if (unlikely(r->flags & (REQUEST_TELLS | REQUEST_MARKS))) c->clients->hooks->told(c, r);
         r->flags &= (uint16_t)~REQUEST_QUEUED;

@@ -181,6 +181,7 @@ struct client_outage {
     uint64_t extended_serial;  /* of the request that retries alone */
     uint64_t bystander_shards; /* upstream.bit */
     size_t surveyed_bytes;     /* of the input in the tail */
+    bool is_worker;
 };
 
 struct client {

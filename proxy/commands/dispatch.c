@@ -995,6 +995,8 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
         run_routed(&way, regional);
     else
         route_queued(&way);
+    if (unlikely(way.spec->acl & WAIT_FOR_KEYS_TAKERS))
+        wait_for_keys_note_taking(c, &(struct command_words){way.spec, way.argv, way.argc, c->db});
     if (unlikely(resolved != NULL)) mem_free(resolved);
     return true;
 }

@@ -125,6 +125,7 @@ struct request {
     uint8_t losses;         /* how often it was sent in vain */
     uint8_t state : 6;      /* enum request_state */
     bool is_awaited : 1;    /* it waits without a limit, because of wait-for-keys */
+    bool may_take : 1;      /* a list as its reply shows a worker (ordering/wait_for_keys.h) */
     uint16_t awaited_shard; /* valid in the states for a shard and an inquiry */
     uint32_t old_sender;    /* of the backend on which it last got a name of release 0.5.0, shortened */
 };

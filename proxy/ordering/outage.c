@@ -39,10 +39,8 @@ bool outage_has_extended(const struct request *r) {
 
 /* --- the rule --- */
 
-/* A request for wait-for-keys may be a worker's report of a finished job. After an error, that job would run
- * again. */
 static bool gives_way(struct client *c, struct slice text, const struct upstream *u) {
-    return upstream_is_lost(u) && !wait_for_keys_in(c, text) && wait_for_keys_has_bystander(c);
+    return upstream_is_lost(u) && !wait_for_keys_insists(c, text, u) && wait_for_keys_has_bystander(c);
 }
 
 /* A client's unread commands have waited behind its earlier requests, so their wait counts from when the

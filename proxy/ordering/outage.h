@@ -4,9 +4,10 @@
  *      2. A blocking command waits until its own timeout.
  *      3. Any other request waits for request-timeout, and then fails.
  *      4. A request whose key or channel matches wait-for-keys waits without a limit.
- *      5. Once the shard is lost, a request of rule 3 fails at once if it holds up a bystander.
+ *      5. Once the shard is lost, a request fails at once if it holds up a bystander, unless it is a
+ * worker's.
  *
- * servers/upstream.h says when a shard is lost, and wait_for_keys.h what a bystander is.
+ * servers/upstream.h says when a shard is lost, and wait_for_keys.h what bystanders and workers are.
  *
  * The request is dropped if its client disconnects. If request-timeout is set, it limits all these waits.
  *

@@ -1,9 +1,11 @@
-/* Only the commands of a client that is held up are examined, so no other pays for the patterns. A shard may
- * turn out to be silent later, so the client notes the shards of its possible bystanders. */
+/* Only a client that is held up is searched for bystanders. A shard may turn out to be silent later, so the
+ * client notes the shards of its possible ones. */
 #include "proxy/ordering/wait_for_keys.h"
 #include "common/base/split.h"
+#include "common/commands/keys.h"
 #include "common/kernels/glob.h"
 #include "proxy/clients/walk.h"
+#include "proxy/ordering/scripts.h"
 
 bool wait_for_keys_match(const struct thread *t, struct slice name) {
     for (struct slice rest = slice_of(t->conf->wait_for_keys ? t->conf->wait_for_keys : ""); rest.len;) {
@@ -15,7 +17,7 @@ bool wait_for_keys_match(const struct thread *t, struct slice name) {
 
 struct survey {
     const struct client *client;
-    bool is_awaited, needs_unavailable;
+    bool is_awaited, publishes, needs_unavailable;
     uint64_t shards; /* upstream.bit */
 };
 
@@ -30,18 +32,55 @@ static void survey_key(void *survey, const struct command_spec *spec, struct sli
 }
 
 static void survey_command(void *survey, const struct command_words *command, size_t len) {
-    if (command->spec->route_kind == ROUTE_KIND_CHANNEL)
-        survey_key(survey, command->spec, command->argv[1]);
-    else
-        walk_keys(command, survey_key, survey);
+    struct survey *s = survey;
+    if (command->spec->route_kind == ROUTE_KIND_CHANNEL) {
+        s->publishes = true;
+        survey_key(s, command->spec, command->argv[1]);
+    } else {
+        walk_keys(command, survey_key, s);
+    }
 }
 
-/* The empty name lets the pattern `*` cover commands without keys. */
+static struct survey survey_text(const struct client *c, struct slice text) {
+    struct survey s = {.client = c};
+    if (c->thread->conf->set_timeout_ms == 0 && c->thread->conf->sentinels)
+        walk_commands(c, text, survey_command, &s);
+    return s;
+}
+
 bool wait_for_keys_in(const struct client *c, struct slice text) {
-    if (c->thread->conf->set_timeout_ms || c->thread->conf->sentinels == NULL) return false;
-    struct survey s = {c, .is_awaited = wait_for_keys_match(c->thread, SLICE(""))};
-    walk_commands(c, text, survey_command, &s);
-    return s.is_awaited;
+    return survey_text(c, text).is_awaited;
+}
+
+/* --- workers --- */
+
+static bool takes(const struct command_spec *spec) {
+    return spec->flags & COMMAND_WRITE && spec->key_spec_count &&
+           (!(spec->flags & COMMAND_DENYOOM) || spec->key_specs[0].flags & KEY_DELETE);
+}
+
+/* Only the first key is matched, because most such commands are no worker's, and each pays for it. */
+void wait_for_keys_note_taking(struct client *c, const struct command_words *command) {
+    const struct command_spec *spec = command->spec;
+    bool is_script = scripts_runs(spec);
+    if (c->outage.is_worker || c->servers->map->shard_count < 2 || !(is_script || takes(spec))) return;
+    struct key_refs keys;
+    key_refs_init(&keys);
+    bool is_awaited = command_keys(spec, command->argv, command->argc, &keys) == KEYS_OK && keys.count &&
+                      wait_for_keys_match(c->thread, command->argv[keys.refs[0].pos]);
+    key_refs_deinit(&keys);
+    if (!is_awaited) return;
+    if (!is_script || !c->is_admitted) {
+        c->outage.is_worker = true;
+    } else if (c->last && c->last->spec == spec) {
+        c->last->may_take = true;
+        c->last->piece = NULL;
+    }
+}
+
+bool wait_for_keys_insists(const struct client *c, struct slice text, const struct upstream *u) {
+    struct survey s = survey_text(c, text);
+    return s.is_awaited && (s.publishes || c->outage.is_worker || c->created_us >= u->down_since_us);
 }
 
 /* --- bystanders --- */

@@ -3,7 +3,12 @@
  * A *bystander* is a command with keys or a channel, none of which matches wait-for-keys or needs an
  * unavailable shard. Replies leave in order, so it suffers from any request that waits before it. But a
  * client that sends a pipeline and then awaits all its replies gains nothing from an early error. So only a
- * connection with CLIENT_IS_SHARED has bystanders. */
+ * connection with CLIENT_IS_SHARED has bystanders.
+ *
+ * A connection is a *worker's* once it has taken something from a key of wait-for-keys: with a command that
+ * pops, removes or acknowledges elements, or with a script that returned a list. Adding a job only returns an
+ * id or a count. In doubt it is a worker's, as with a script inside MULTI: a producer then merely waits,
+ * whereas a worker that cannot report a finished job runs it again. */
 #ifndef TORC_PROXY_WAIT_FOR_KEYS_H
 #define TORC_PROXY_WAIT_FOR_KEYS_H
 
@@ -14,6 +19,14 @@
  * or channel. */
 bool wait_for_keys_match(const struct thread *t, struct slice name);
 bool wait_for_keys_in(const struct client *c, struct slice text);
+
+/* Call it for each command of these categories, after it has been routed or queued in a MULTI. */
+#define WAIT_FOR_KEYS_TAKERS (ACL_LIST | ACL_SORTEDSET | ACL_STREAM | ACL_SCRIPTING)
+void wait_for_keys_note_taking(struct client *c, const struct command_words *command);
+/* Whether the commands in `text` wait for the lost primary `u` even if they hold up a bystander. A worker's
+ * do, and those of a connection that is younger than the outage, which a worker may have opened again. So do
+ * messages, because their senders seldom expect an error. */
+bool wait_for_keys_insists(const struct client *c, struct slice text, const struct upstream *u);
 
 /* Call it for each command of a client with CLIENT_HELD_UP, even if the command has to wait. */
 void wait_for_keys_note_command(struct client *c, const struct command_words *command);

@@ -72,6 +72,10 @@ RULED = [way for way in WAYS if way not in LOCAL | NEVER_WAITING]
 TIMED = [way for way in RULED if way not in BLOCKING | SUBSCRIBING]
 KEYED = [way for way in TIMED if "{a}" in WAYS[way]]
 
+# What a shared connection has done before the outage.
+PASTS = {"producer": ["LPUSH {a} job", "ZADD {a} 1 job", "LRANGE {a} 0 -1", "EVAL return('id') 1 {a}", "EVAL return({{1}}) 1 limit", "LPOP list"],
+         "popper": ["LPOP {a}"], "script-worker": ["EVAL return({{'job'}}) 1 {a}"]}
+
 
 def commands_of(way, keys=None):
     return [command.split() for command in (WAYS[way].format(**keys) if keys else WAYS[way]).split("; ")]
@@ -121,11 +125,18 @@ class Scene:
         number, tags = next(self.numbers), self.tags.get(group, self.tags["b"])
         return "%s:%d:{%s}" % (prefix, number, tags[number % len(tags)])
 
-    def send(self, kind, way, prefix="page", more=0):
+    def connect(self, *commands):
+        """They run on a key of a queue."""
+        connection = self.deployment.proxy.connect()
+        for command in "PING", *commands:
+            connection.run(*command.format(a=self.key("rq", "b")).split())
+        return connection
+
+    def send(self, kind, way, prefix="page", more=0, connection=None):
         """The caller sends `more` commands behind it."""
         keys = {"a": self.key(prefix, "b"), "b": self.key(prefix, "b"), "h": self.key(prefix, "c")}
         commands = commands_of(way, keys)
-        connection = self.deployment.proxy.connect()
+        connection = connection or self.deployment.proxy.connect()
         connection.socket.settimeout(None)
         connection.convert_error = ErrorText
         connection.socket.sendall(b"".join(map(encode, commands)))
@@ -152,7 +163,7 @@ class Scene:
     def finish(self):
         self.deployment.wait_until_healthy()
         with contextlib.suppress(AssertionError):  # the tests say which reply is missing
-            wait_until(lambda: self.have_ended("plain", "awaited", "worker", "shared", "shared-awaited"), "all clients have their replies", timeout_s=15)
+            wait_until(lambda: self.have_ended("plain", "awaited", "worker", "shared", *PASTS, "reconnected"), "all clients have their replies", timeout_s=15)
         checker = self.deployment.proxy.connect()
         for (_, way), clients in self.seen.items():
             for seen in clients:
@@ -169,6 +180,7 @@ def sleep_until(moment):
 def stay_down(sandbox, shards, is_silent):
     """Clients come at once, and again when the shard has been down for long. These waits on the clock are the rules' own."""
     scene = Scene(sandbox, shards, 1)
+    old = {kind: [scene.connect(*past) for _ in 2 * KEYED] for kind, past in PASTS.items()}
     (scene.victim.pause if is_silent else scene.victim.kill)()
     began = time.monotonic()
     for moment in 0, TIMEOUT_S + 1:
@@ -177,7 +189,9 @@ def stay_down(sandbox, shards, is_silent):
         for way in KEYED:
             scene.send("awaited", way, "rq")
             scene.send("worker", way, "rq", 1).send("GET", scene.key("rq", "a"))
-        shared = [scene.send(kind, way, prefix, 1) for kind, prefix in (("shared", "page"), ("shared-awaited", "rq")) for way in KEYED]
+        shared = [scene.send("shared", way, "page", 1) for way in KEYED]
+        shared += [scene.send(kind, way, "rq", 1, old[kind].pop()) for kind in PASTS for way in KEYED]
+        shared += [scene.send("reconnected", way, "rq", 1) for way in KEYED if moment and not is_silent]
         leavers = [scene.send("leaver", way, "rq") for way in WRITING] if moment or not is_silent else []
         time.sleep(0.5)  # a read that followed at once would be part of a pipeline
         for leaver in leavers:
@@ -292,16 +306,18 @@ def test_any_other_request_fails_in_time(scene, outage, shards, way):
 
 
 @table(LASTING, KEYED)
-def test_a_request_for_an_awaited_key_has_no_limit(scene, way):
-    """Also in a worker's pipeline, and on a connection that a worker shares with its program."""
+def test_a_request_for_an_awaited_key_has_no_limit(scene, shards, way):
+    """Also in a worker's pipeline, and on a connection that a worker may share with its program."""
     assert_served(scene.seen["awaited", way] + scene.seen["worker", way], way)
-    assert_served([dataclasses.replace(seen, replies=seen.replies[:-1], count=seen.count - 1) for seen in scene.seen["shared-awaited", way]], way)
+    for kind in "popper", "script-worker", "reconnected", *["producer"] * (shards == 1 or way == "publish"):
+        assert_served([dataclasses.replace(seen, replies=seen.replies[:-1], count=seen.count - 1) for seen in scene.seen.get((kind, way), [])], way)
 
 
-@pytest.mark.xfail(strict=True, raises=AssertionError, reason="the proxy cannot tell an added job from a worker's finished one, which must not fail")
-@table(["crash"], sorted(KEYED)[:1], [3])
-def test_a_request_for_an_awaited_key_holds_up_no_healthy_shard(scene, way):
-    assert all(seen.ended < scene.mended for seen in scene.seen["shared-awaited", way])
+@table(LASTING, set(KEYED) - {"publish"}, [3])
+def test_an_added_job_holds_up_no_healthy_shard(scene, way):
+    for seen in scene.seen["producer", way]:
+        assert_failed(seen)
+        assert seen.replies[-1] is None and seen.ended < scene.mended, seen
 
 
 @table(LASTING, KEYED, [3])
