@@ -8,6 +8,8 @@
 #define RESIDENT_PERCENT 115       /* of the data, with fragmentation */
 #define PROCESS_BYTES    (32 * MB) /* for the program, its buffers, and what waits for a silent replica */
 #define PROCESS_EIGHTHS  5         /* the most of a small container; those buffers shrink with it */
+#define RESERVE_BYTES    (12 * MB) /* beyond measured memory: code, the kernel's buffers, and a save */
+#define RESERVE_SHARE    16        /* the same in a large machine */
 
 static const struct {
     unsigned permille;    /* the allowed part of the limit */
@@ -42,6 +44,10 @@ uint64_t fits_limit(uint64_t limit, enum fits_purpose purpose) {
 uint64_t fits_machine_room(uint64_t machine_bytes) {
     uint64_t process_bytes = MIN(PROCESS_BYTES, machine_bytes / 8 * PROCESS_EIGHTHS);
     return bytes_scaled(machine_bytes - process_bytes, 100, RESIDENT_PERCENT);
+}
+
+uint64_t fits_machine_resident(uint64_t machine_bytes) {
+    return bytes_above(machine_bytes, MAX(machine_bytes / RESERVE_SHARE, RESERVE_BYTES));
 }
 
 uint64_t fits_least_memory(const struct memory_facts *f, struct memory_need need, enum fits_purpose purpose) {

@@ -8,8 +8,9 @@ import resource
 
 import pytest
 
-from lib import ROUNDS, wait_until
+from lib import ROUNDS, Deployment, wait_until
 from lib.control_groups import ControlGroup
+from lib.moves import slot_of, start_move, wait_for_plan
 from lib.resp import encode
 from lib.sessions import session
 
@@ -17,6 +18,7 @@ MB = 1 << 20
 KEYS_MAX = 100_000  # of random values, which become longer in a larger container
 BATCH_BYTES = 128 << 10
 WRITERS, PAGE_BYTES = 1000, 20_000
+CATCH_UP = ("--repl-catch-up-min-keys", 1000)
 
 
 class Values:
@@ -51,10 +53,13 @@ class Containers:
         assert self.room_bytes, "the log advises no memory at all for %d MB" % limit_mb
         self.program = program
 
-    def server(self, *options):
+    def group(self):
         group = ControlGroup(self.sandbox, "memory")
         group.limit_memory(self.limit_mb * MB)
-        self.servers.append(self.sandbox.server("--bind", "127.0.0.1", "--repl-backlog-size", "1mb", *options, machine=group,
+        return group
+
+    def server(self, *options):
+        self.servers.append(self.sandbox.server("--bind", "127.0.0.1", "--repl-backlog-size", "1mb", *options, machine=self.group(),
                                                 program=self.program))
         return self.servers[-1]
 
@@ -199,7 +204,8 @@ def test_full_servers_live_in_any_container(sandbox, rng, draw):
 
 @pytest.mark.parametrize("has_maxmemory", [True, False])
 def test_redis_lives_through_the_same(sandbox, rng, redis8, has_maxmemory):
-    live(Containers(sandbox, draw_limit_mb(rng, 64, 128), redis8.server), rng, "random", has_maxmemory)
+    """Redis takes about 50 MB for the thousand writers, which is more than a smaller container leaves."""
+    live(Containers(sandbox, 256, redis8.server), rng, "random", has_maxmemory)
 
 
 @pytest.mark.parametrize("changed_part", [1, 1 / 6], ids=["full-sync", "catch-up"])
@@ -207,8 +213,8 @@ def test_a_replica_survives_the_most_data_that_it_holds_twice(sandbox, rng, chan
     """A bisection finds the size above which the new data goes to a temporary file."""
     containers = Containers(sandbox, draw_limit_mb(rng, 80, 128))
     values = Values(rng, "random", containers.room_bytes)
-    primary = sandbox.server("--repl-backlog-size", "1mb")
-    replica = containers.server("--appendonly", "yes", "--maxmemory", containers.room_bytes)
+    primary = sandbox.server("--repl-backlog-size", "1mb", *CATCH_UP)
+    replica = containers.server("--appendonly", "yes", "--maxmemory", containers.room_bytes, *CATCH_UP)
     low, high = containers.room_bytes // 4, containers.room_bytes
     for _ in range(5):
         middle = (low + high) // 2
@@ -221,6 +227,38 @@ def test_a_replica_survives_the_most_data_that_it_holds_twice(sandbox, rng, chan
             sync_again(sandbox, replica, primary, values, int(count * changed_part))
         low, high = (middle, high) if replica.log().count("waits in a temporary file") == files else (low, middle)
     assert low > containers.room_bytes // 4, "it never held both copies"
+
+
+@pytest.mark.parametrize("data_mb, changed_part", [(48, 1), (92, 1 / 50)], ids=["full-sync", "catch-up"])
+def test_a_replica_goes_beyond_the_room_to_keep_its_old_data(sandbox, rng, data_mb, changed_part):
+    """The room of 128 MB is 83 MB. It keeps memory for buffers that a sync does not need."""
+    containers = Containers(sandbox, 128)
+    values = Values(rng, "random", containers.room_bytes)
+    primary, replica = sandbox.server("--repl-backlog-size", "1mb", *CATCH_UP), containers.server("--appendonly", "yes", *CATCH_UP)
+    count = fill(primary, values, 0, data_mb * MB)
+    with containers.survive("the syncs"):
+        catch_up(replica, primary)
+        sync_again(sandbox, replica, primary, values, int(count * changed_part))
+    assert "does not fit" not in replica.log() and "do not fit" not in replica.log()
+
+
+@pytest.mark.parametrize("data_mb, state", [(100, "done"), (125, "failed")])
+def test_a_slot_move_fills_its_target_as_far_as_it_fits(sandbox, rng, data_mb, state):
+    containers = Containers(sandbox, 128)
+    group = containers.group()
+    deployment = Deployment(sandbox, {"one": 1, "two": 1}, use_ctl=True, tolerant=True, server_options=("--cluster-enabled", "yes"))
+    source, target = deployment.servers
+    target.machine = group
+    containers.servers.append(target)
+    deployment.start(replicate=False)
+    writer = source.connect()
+    tag = next(tag for tag in map(str, range(100)) if slot_of(tag) < 512)
+    for i in range(data_mb * MB // 8192):
+        writer.run("SET", "{%s}%d" % (tag, i), rng.randbytes(8000))
+    with containers.survive("the move"):
+        start_move(deployment, "two", "0-511")
+        plan = wait_for_plan(deployment, state)
+    assert state == "done" or "is free on its machine" in plan["reason"]
 
 
 def test_a_replica_does_not_hold_one_large_value_twice(sandbox, rng):

@@ -2,7 +2,7 @@
 #include "server/coordination/migration/puller.h"
 #include "common/base/num.h"
 #include "common/service/limits.h"
-#include "server/memory/budget/budget.h"
+#include "server/memory/budget/rules.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -123,9 +123,10 @@ bool puller_fits(const struct migration_parts *parts, struct memory_need need, u
                  char why[PULLER_WHY_MAX]) {
     struct memory_facts f = budget_facts(parts->keyspace->budget);
     enum fits_purpose purpose = f.disk == MEMORY_DISK_OFF ? FITS_WRITE : FITS_MOVE_TO_DISK;
-    uint64_t machine = fits_machine_room(limits_memory_bytes(parts->io));
-    if (f.limit == 0 || f.limit > machine) f.limit = machine;
     f.used = bytes_above(f.used, reclaimable);
+    uint64_t machine = budget_arrival_limit(parts->keyspace->budget, limits_memory_bytes(parts->io),
+                                            fits_least_memory(&f, need, purpose));
+    if (f.limit == 0 || f.limit > machine) f.limit = machine;
     if (need.unmovable + need.movable == 0 || fits(&f, need, purpose)) return true;
 
     char needed[32], room[32];

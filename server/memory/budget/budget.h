@@ -82,6 +82,7 @@ struct memory_budget {
     /* Written by the memory watch: the memory of the machine or container, and the largest maxmemory that
      * fits into it. Both are 0 in a simulation. */
     uint64_t machine_bytes, largest_maxmemory;
+    uint64_t (*measure_resident)(void); /* the process's anonymous memory; NULL in a simulation */
 
     /* Written by compression. */
     size_t tolerated_bytes;    /* allowed above the limit, for a copy that compresses less well */

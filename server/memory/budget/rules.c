@@ -71,10 +71,20 @@ uint64_t budget_resident_limit(const struct memory_budget *b) {
     return limit && limit < budget_machine_room(b) ? limit : b->largest_maxmemory;
 }
 
-bool budget_machine_holds(const struct memory_budget *b, uint64_t machine_bytes, uint64_t bytes) {
+static uint64_t measured_limit(const struct memory_budget *b, uint64_t machine_bytes) {
+    uint64_t others = b->neighbours.allotted_bytes + PROCESS_BYTES * b->neighbours.count;
+    return bytes_above((uint64_t)MAX(b->allocated->used, 0) + fits_machine_resident(machine_bytes),
+                       b->measure_resident() + others);
+}
+
+uint64_t budget_arrival_limit(const struct memory_budget *b, uint64_t machine_bytes, uint64_t wanted_bytes) {
     size_t servers = b->neighbours.count + 1;
-    return bytes_sum(bytes, b->neighbours.allotted_bytes) <=
-           fits_machine_room(machine_bytes / servers) * servers;
+    uint64_t room =
+        bytes_above(fits_machine_room(machine_bytes / servers) * servers, b->neighbours.allotted_bytes);
+    if (wanted_bytes <= room || b->measure_resident == NULL) return room;
+    if (wanted_bytes > measured_limit(b, machine_bytes)) mem_purge(); /* deleted data leaves idle pages */
+    uint64_t measured = measured_limit(b, machine_bytes);
+    return MAX(room, measured);
 }
 
 size_t budget_machine_part(const struct memory_budget *b, size_t parts) {

@@ -31,9 +31,10 @@ uint64_t budget_machine_room(const struct memory_budget *b);
 /* The limit near which idle memory must return to the system: the server's, or else the machine's room. 0:
  * none. */
 uint64_t budget_resident_limit(const struct memory_budget *b);
-/* Whether a machine of this size has room for `bytes` of this server, beside the deployment's other servers.
- */
-bool budget_machine_holds(const struct memory_budget *b, uint64_t machine_bytes, uint64_t bytes);
+/* What a sync or a slot move may fill this server up to, beside the deployment's other servers on a machine
+ * of this size. That is the machine's room. If `wanted_bytes` exceed the room, it is what the resident memory
+ * allows now. */
+uint64_t budget_arrival_limit(const struct memory_budget *b, uint64_t machine_bytes, uint64_t wanted_bytes);
 /* This server's share of the machine, divided by `parts`. It bounds buffers in a small container. */
 size_t budget_machine_part(const struct memory_budget *b, size_t parts);
 /* Whether more data could get the process killed for lack of memory. */

@@ -59,6 +59,11 @@ static void follow_limits(struct memory_watch *w) {
     buf_deinit(&advice);
 }
 
+static uint64_t measure_resident(void) {
+    uint64_t bytes = heap_unprepared_bytes(); /* first, because a helper may prepare them meanwhile */
+    return bytes + process_anonymous_bytes();
+}
+
 void memory_watch_start(struct memory_watch *w, struct io *io, struct logger *log, struct keyspace *ks) {
     *w = (struct memory_watch){.io = io,
                                .log = log,
@@ -66,6 +71,7 @@ void memory_watch_start(struct memory_watch *w, struct io *io, struct logger *lo
                                .limit_bytes = limits_memory_bytes(io),
                                .core_percent = limits_core_percent(io),
                                .empty_rss_bytes = process_resident_bytes()};
+    ks->budget->measure_resident = measure_resident;
     follow_limits(w);
 }
 

@@ -21,7 +21,7 @@ static uint64_t allocated_bytes(const struct uplink *u) {
 }
 
 static bool machine_holds(const struct uplink *u, uint64_t bytes) {
-    return budget_machine_holds(u->parts.keyspace->budget, u->attempt.machine_memory, bytes);
+    return bytes <= budget_arrival_limit(u->parts.keyspace->budget, u->attempt.machine_memory, bytes);
 }
 
 static bool machine_has_room(const struct uplink *u, uint64_t more_bytes) {
