@@ -152,6 +152,12 @@ static void check_limits(struct world *w, const struct machine *m, uint64_t file
     /* While no value can leave, a replica warns and goes on. A simulated turn applies all that has arrived.
      */
     bool may_exceed = is_loading || (m == &w->replica && s->disk.has_outgrown);
+    /* The last values of a sync need time to reach a slow disk. Until then the least use so far is the limit.
+     */
+    if (m == &w->replica) {
+        w->synced_bytes = is_loading || counted < w->synced_bytes ? counted : w->synced_bytes;
+        if (w->synced_bytes > limit) excess += w->synced_bytes - limit;
+    }
     if ((counted > limit + excess && !may_exceed) || s->account.used > limit + (int64_t)EXEMPT_BYTES)
         world_fail(w, "%d uses %lld bytes, of which %lld count, with a maxmemory of %lld", m->port,
                    (long long)s->account.used, (long long)counted, (long long)limit);

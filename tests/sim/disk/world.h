@@ -31,6 +31,7 @@ struct world {
     uint64_t segment_bytes, maxdisk, maxmemory;
     uint64_t file_bytes_max; /* above maxdisk while the file shrinks */
     int64_t full_us;         /* when the disk was last without room */
+    int64_t synced_bytes;    /* the least that the replica has used since its last load */
     const char *policy;
     bool spills_all;
     struct workload workload;
