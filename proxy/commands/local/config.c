@@ -656,15 +656,17 @@ void config_reload(struct commands *c) {
                     "The configuration was not loaded again: slots become a pool, or a pool slots, "
                     "with a restart only (SIGUSR2)");
     } else {
+        /* A file without shards must not replace the map that the sentinels have sent. */
+        bool remaps = topology_shards(options.map) || topology_shards(config_ctx->options->map);
         take_over(config_ctx, conf, &options);
-        const struct topology *map = config_ctx->options->map;
+        const struct topology *map = remaps ? config_ctx->options->map : c->servers->map;
         if (map->is_pool)
             log_notice(config_ctx->log, "The configuration was loaded again: a pool of %u servers",
                        topology_shards(map));
         else
             log_notice(config_ctx->log, "The configuration was loaded again: %u shards own %u slots",
                        topology_shards(map), topology_slots_owned(map));
-        spread(c, true);
+        spread(c, remaps);
     }
     buf_deinit(&message);
     proxy_options_deinit(&options);
