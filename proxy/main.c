@@ -15,6 +15,7 @@
 #include "proxy/forecast.h"
 #include "proxy/handover.h"
 #include "proxy/nutcracker.h"
+#include "proxy/servers/map/sentinels.h"
 #include "proxy/service.h"
 #include <signal.h>
 #include <stdio.h>
@@ -96,13 +97,20 @@ static void on_hangup(void *owner, int signo) {
     if (!passed_on(p, signo)) for_all(p, service_reload);
 }
 
+/* Further services are pools, which have no such file. */
+static void lend_map_file(struct proxy *p, bool is_lent) {
+    sentinels_lend_file(p->services[0].service_threads[0].worker.servers.sentinels, is_lent);
+}
+
 static pid_t start_again(struct proxy *p) {
     const struct io_listener **listeners = NULL;
     unsigned count = 0;
     for (unsigned i = 0; i < p->count; i++)
         service_listeners(&p->services[i], &listeners, &count);
     char program[PATH_MAX];
+    lend_map_file(p, true);
     pid_t child = handover_start(p->io, &p->log, restart_program(program), p->argv, listeners, count);
+    if (child == 0) lend_map_file(p, false);
     mem_free(listeners);
     return child;
 }
@@ -119,7 +127,9 @@ static void on_restart(void *owner, int signo) {
 
 static void on_child(void *owner, int signo) {
     struct proxy *p = owner;
-    if (p->successor && !is_retiring(p) && handover_failed(&p->log, p->successor)) p->successor = 0;
+    if (p->successor == 0 || is_retiring(p) || !handover_failed(&p->log, p->successor)) return;
+    p->successor = 0;
+    lend_map_file(p, false);
 }
 
 /* A replaced process serves its last clients, but a halt reaches only the one that listens. */

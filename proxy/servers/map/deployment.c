@@ -375,6 +375,10 @@ struct deployment *deployment_create(struct servers *s) {
     return d;
 }
 
+void deployment_lend_file(struct deployment *d, bool is_lent) {
+    map_file_lend(&d->file, is_lent);
+}
+
 bool deployment_drained(const struct deployment *d) {
     return !d->file.writes && !d->revocations.is_busy;
 }

@@ -21,6 +21,7 @@ void deployment_destroy(struct deployment **d);
 bool deployment_drained(const struct deployment *d);
 /* True if the current options name sentinels and no shards. */
 bool deployment_wanted(const struct deployment *d);
+void deployment_lend_file(struct deployment *d, bool is_lent); /* see map_file_lend */
 /* Asks one sentinel for its record. `position` is its place in the option `sentinels`, from 1, or 0 if only
  * the record names it. */
 void deployment_ask(struct deployment *d, struct backend *b, unsigned position);

@@ -73,6 +73,14 @@ void map_file_open(struct map_file *f, struct thread *t, struct buf *text) {
 
 static void write_next(struct map_file *f);
 
+void map_file_lend(struct map_file *f, bool is_lent) {
+    const struct proxy_options *conf = f->path.len ? f->thread->conf : NULL;
+    if (conf == NULL) return;
+    io_lockfile_release(&f->lock);
+    f->is_lent = is_lent || !lock(f, conf->port ? conf->port : conf->tls_port);
+    write_next(f);
+}
+
 static void write_file(struct io_job *job) {
     struct map_file *f = LIST_OWNER(job, struct map_file, job);
     f->ok = conf_file_replace(&conf_posix_files, f->path.ptr, buf_slice(&f->text), &f->error);
@@ -90,7 +98,7 @@ static void on_written(struct io_job *job) {
 }
 
 static void write_next(struct map_file *f) {
-    if (f->writes || !f->waits) return;
+    if (f->writes || !f->waits || f->is_lent) return;
     struct buf text = f->text;
     f->text = f->next;
     f->next = text;

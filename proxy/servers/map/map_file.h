@@ -18,7 +18,7 @@ struct map_file {
     struct buf text; /* the job owns it while `writes` */
     struct buf next; /* the text that is still to be written, if `waits` */
     struct conf_error error;
-    bool writes, ok, waits;
+    bool writes, ok, waits, is_lent;
 };
 
 /* Chooses and locks the file, and appends the stored record, if there is one, to *text. `f` is
@@ -26,6 +26,8 @@ struct map_file {
 void map_file_open(struct map_file *f, struct thread *t, struct buf *text);
 /* Writes in the background. One write runs at a time, and only the newest text waits behind it. */
 void map_file_save(struct map_file *f, struct slice record);
+/* Leaves the file to a successor, or takes it back from one that has failed. */
+void map_file_lend(struct map_file *f, bool is_lent);
 void map_file_deinit(struct map_file *f); /* no write may be running */
 
 #endif

@@ -423,6 +423,10 @@ struct sentinels *sentinels_create(struct servers *s) {
     return s->sentinels = all;
 }
 
+void sentinels_lend_file(struct sentinels *all, bool is_lent) {
+    if (all) deployment_lend_file(all->deployment, is_lent);
+}
+
 void sentinels_close(struct sentinels *all) {
     for (unsigned i = 0; all && i < all->count; i++)
         backends_close(all->of[i]->upstream);

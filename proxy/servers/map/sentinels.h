@@ -21,5 +21,7 @@ void sentinels_report(struct sentinels *all, struct slice crossings);
 void sentinels_close(struct sentinels *all);
 bool sentinels_drained(const struct sentinels *all); /* true for NULL */
 void sentinels_destroy(struct sentinels **all);
+/* Leaves the `sentinels-map` file to a successor, or takes it back. */
+void sentinels_lend_file(struct sentinels *all, bool is_lent);
 
 #endif
