@@ -94,6 +94,16 @@ static int inherit(void *owner, const struct io_addr *addr) {
     return handover_claim(((struct worker *)owner)->inherits, addr);
 }
 
+/* The kernel cannot spread the clients of a Unix socket over several listeners, so the first thread has it.
+ */
+static bool listen_at_path(struct worker *w) {
+    const struct proxy_options *conf = w->thread.conf;
+    if (conf->unixsocket == NULL || w->thread.index > 0) return true;
+    struct io_listen_options options = {.backlog = conf->tcp_backlog,
+                                        .unix_permissions = (unsigned)conf->unixsocketperm};
+    return listeners_open_path(&w->listeners, conf->unixsocket, options);
+}
+
 static bool listen_everywhere(struct worker *w) {
     const struct proxy_options *conf = w->thread.conf;
     struct io_listen_options options = {.backlog = conf->tcp_backlog,
@@ -101,11 +111,11 @@ static bool listen_everywhere(struct worker *w) {
                                         .keepalive_s = (unsigned)conf->tcp_keepalive_s};
     if (w->inherits) w->listeners.inherit = inherit;
     if (!listeners_open(&w->listeners, &conf->bind, conf->port, false, &options) ||
-        !listeners_open(&w->listeners, &conf->bind, conf->tls_port, true, &options))
+        !listeners_open(&w->listeners, &conf->bind, conf->tls_port, true, &options) || !listen_at_path(w))
         return false;
-    if (!listeners_any(&w->listeners))
-        log_warning(w->thread.log, "There is no address to listen on (option bind)");
-    return listeners_any(&w->listeners);
+    if (listeners_any(&w->listeners) || conf->unixsocket) return true;
+    log_warning(w->thread.log, "There is no address to listen on (option bind)");
+    return false;
 }
 
 static bool is_successor(const struct worker *w) {

@@ -2,6 +2,9 @@
 #include "common/net/listeners.h"
 #include "common/base/mem.h"
 #include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 void listeners_init(struct listeners *set, struct io *io, struct logger *log,
                     void (*on_accept)(void *owner, const struct listener *l, int socket), void *owner) {
@@ -28,6 +31,23 @@ static int add(struct listeners *set, const struct io_listen_options *options, b
 
 int listeners_open_unix(struct listeners *set, const struct io_listen_options *options) {
     return add(set, options, true, false);
+}
+
+bool listeners_open_path(struct listeners *set, const char *path, struct io_listen_options options) {
+    char name[IO_ADDR_TEXT_MAX];
+    struct stat file;
+    int pid, error = ENAMETOOLONG;
+    snprintf(name, sizeof(name), "%s%s", strchr(path, '/') ? "" : "./", path); /* or it is a host name */
+    if (io_addr_parse(&options.addr, name, 0)) {
+        options.fd = set->inherit ? set->inherit(set->owner, &options.addr) : -1;
+        options.adopt = options.fd >= 0;
+        if (!options.adopt && lstat(name, &file) == 0 && S_ISSOCK(file.st_mode) &&
+            !io_unix_lives(&options.addr, &pid))
+            unlink(name);
+        error = listeners_open_unix(set, &options);
+    }
+    if (error) log_warning(set->log, "Could not listen on %s: %s", path, strerror(error));
+    return error == 0;
 }
 
 static const char *host_of(const char *word) {

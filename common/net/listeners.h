@@ -43,6 +43,9 @@ bool listeners_open(struct listeners *set, const struct conf_words *bind, int po
                     const struct io_listen_options *options);
 /* Listens on the Unix socket at options->addr. Returns 0 or an errno. */
 int listeners_open_unix(struct listeners *set, const struct io_listen_options *options);
+/* The same for the socket at `path`, which it inherits or makes. It replaces a socket that no process listens
+ * on, and no other file. Returns false after logging the reason. */
+bool listeners_open_path(struct listeners *set, const char *path, struct io_listen_options options);
 /* For sockets that will share a port (reuse_port), and so would not notice another process on it. Returns
  * false, after logging, if there is one. */
 bool listeners_port_is_free(struct logger *log, const struct conf_words *bind, int port);

@@ -200,6 +200,8 @@ static const struct conf_option table[] = {
     CONF_OPT_INT("port", FIELD, port, 0, 65535, "6379", IMMUTABLE),
     CONF_OPT_INT("tls-port", FIELD, tls_port, 0, 65535, "0", IMMUTABLE),
     CONF_OPT_WORDS("bind", FIELD, bind, "* -::*", .flags = CONF_IMMUTABLE | CONF_MULTI_ARG),
+    CONF_OPT_STRING("unixsocket", FIELD, unixsocket, NULL, IMMUTABLE),
+    CONF_OPT_OCTAL("unixsocketperm", FIELD, unixsocketperm, 0777, "0", IMMUTABLE),
     CONF_OPT_INT("threads", FIELD, threads, 1, PROXY_THREADS_MAX, "1", IMMUTABLE),
     CONF_OPT_INT("tcp-backlog", FIELD, tcp_backlog, 0, 65535, "511", IMMUTABLE),
     CONF_OPT_INT("tcp-keepalive", FIELD, tcp_keepalive_s, 0, 86400, "300", IMMUTABLE),
@@ -311,8 +313,8 @@ bool proxy_options_check(const struct proxy_options *o, struct conf_error *err) 
     struct ring_shape shape = proxy_options_shape(o);
     struct ring_node nodes[RING_NODES_MAX];
     const struct topology *map = o->map;
-    if (o->port == 0 && o->tls_port == 0)
-        return conf_fail(err, "there is no port for clients: set port or tls-port");
+    if (o->port == 0 && o->tls_port == 0 && o->unixsocket == NULL)
+        return conf_fail(err, "there is no port for clients: set port or tls-port, or a unixsocket");
     int quorum = o->pool_write_quorum > o->pool_read_quorum ? o->pool_write_quorum : o->pool_read_quorum;
     if (quorum > 1 && (!map->is_pool || quorum > o->pool_copies || (unsigned)quorum > topology_shards(map)))
         return conf_fail(err, "a quorum of %d needs a pool with at least that many servers and pool-copies",

@@ -50,6 +50,8 @@ struct proxy_options {
     int regional_offline_after_ms; /* 0: never */
     uint64_t regional_memory;
     struct conf_words bind;
+    char *unixsocket; /* NULL: none */
+    int unixsocketperm;
     int64_t maxclients;
     uint64_t query_limit;
     uint64_t bulk_len_max;
