@@ -5,6 +5,7 @@
 #include "common/base/spelling.h"
 #include "common/base/terminal.h"
 #include "common/base/version.h"
+#include "ctl/attach/contact.h"
 #include "ctl/commands/commands.h"
 #include "ctl/core/colocation_pause.h"
 #include "ctl/deployment/access.h"
@@ -189,7 +190,7 @@ static const char *why_not_obeyed(const struct ctl *c, const struct command_line
                : "-s takes host:port,host:port, without an empty item";
 }
 
-/* Without -s or --server, a deployment file tells where the sentinels are. */
+/* Without -s or --server, a deployment file or the local proxy tells where the sentinels are. */
 static bool find_deployment(struct ctl *c, const struct ctl_command *command) {
     static char default_sentinel[] = "127.0.0.1:26379";
     bool needs_file = command->flags & CTL_NEEDS_FILE;
@@ -197,6 +198,7 @@ static bool find_deployment(struct ctl *c, const struct ctl_command *command) {
     if (c->file || needs_file || (c->sentinels == NULL && c->server == NULL)) {
         const char *path = access_find_file(c);
         if (path) return access_trusts(c, path) && access_open(c, path);
+        if (!needs_file && attachment_exists()) return contact_open(c);
     }
     c->has_no_address = c->sentinels == NULL && c->server == NULL;
     if (c->sentinels == NULL) c->sentinels = default_sentinel;
@@ -223,11 +225,15 @@ static int run_connected(struct ctl *c, const struct ctl_command *command, int c
 }
 
 static int run(struct ctl *c, const struct ctl_command *command, int count, char **words) {
+    if (command->run == ctl_upgrade && count == 0 && !c->sentinels && !access_find_file(c) &&
+        attachment_exists())
+        command = find_command("attach");
     if (!ctl_link_init(&c->link)) return ctl_fail("cannot start the I/O engine", c->link.why);
     int code = find_deployment(c, command) ? run_connected(c, command, count, words)
                                            : ctl_fail(command->name, c->error);
     ctl_link_deinit(&c->link);
     access_close(c);
+    attachment_destroy(&c->attachment);
     return code == CTL_USAGE ? print_usage(command, code) : code;
 }
 
@@ -239,8 +245,9 @@ static int run_command_line(int argc, char **argv) {
     read_command_line(&c, &line, argc, argv);
     static struct buf password, server_password; /* needed until the exit */
     const struct ctl_command *command = line.command;
-    /* For `up`, --password-file names the deployment's file, which has two lines during a change. */
-    const char *login_file = command && command->run == ctl_up ? NULL : c.password_file;
+    /* For these two, --password-file names the deployment's file, which has two lines during a change. */
+    const char *login_file =
+        command && (command->run == ctl_up || command->run == ctl_attach) ? NULL : c.password_file;
     if (!ctl_read_password(login_file, &password, &c.link.login) ||
         !ctl_read_password(line.server_password_file, &server_password, &c.server_login))
         return CTL_USAGE;

@@ -29,6 +29,17 @@ const struct ctl_command ctl_commands[] = {
      "  [--revert]\tthe same, unless history is lost, even if a later version of the file was applied\n"
      "  [--force]\trestart shards that have no replica to spare, if an option needs it\n"
      "  [--no-local]\tstart and stop nothing on this machine\n"},
+    {"attach", CTL_TOPIC_RUN, ctl_attach, 0, -1, CTL_OPENS_FILE | CTL_HAS_DRY_RUN,
+     "attach host[:port] …\tgive an application's machine its own proxy; the hosts have the sentinels\n"
+     "attach\tapply changed passwords, certificates or a new release, without closing a client\n"
+     "  [--port number] [--bind address]\twhere the proxy listens; the default is 127.0.0.1:6379\n"
+     "  [--socket path]\ta Unix socket instead\n"
+     "  [--sentinel-password-file file]\tas in the deployment file, beside --password-file\n"
+     "  [--proxy-password-file file]\tlikewise\n"
+     "  [--site name] [--config file]\tthis machine's site; further lines as in proxy.conf\n"
+     "  [--foreground] [--folder path]\trun the proxy as a child, even under systemd; the folder for that\n"},
+    {"detach", CTL_TOPIC_RUN, ctl_detach, 0, 2, CTL_OPENS_FILE | CTL_HAS_DRY_RUN,
+     "detach [--folder path]\tstop and remove the proxy that attach has set up\n"},
     {"describe", CTL_TOPIC_BY_HAND, ctl_describe, 0, 2, CTL_NEEDS_SENTINEL,
      "describe [--proxies host:port,…]\tprint a deployment file for a deployment that was set up by hand\n"},
     {"status", CTL_TOPIC_INSPECT, ctl_status, 0, 0, CTL_HAS_SERVER,

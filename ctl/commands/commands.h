@@ -48,6 +48,7 @@ extern const struct ctl_command ctl_commands[]; /* ends with {0} */
 
 ctl_command_fn ctl_status, ctl_check, ctl_export, ctl_top;
 ctl_command_fn ctl_up, ctl_down, ctl_create;
+ctl_command_fn ctl_attach, ctl_detach;
 ctl_command_fn ctl_add, ctl_remove, ctl_acks;
 /* Sends SENTINEL ACKS, without waiting for the change to come into force. On failure, sets c->link.why. */
 bool ctl_send_acks(struct ctl *c, const char *group, const char *acks, enum acks_from from);

@@ -2,6 +2,7 @@
 #include "common/backup/moments.h"
 #include "common/health/redundancy.h"
 #include "common/metrics/info_text.h"
+#include "ctl/attach/local_proxy.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/server_status.h"
 #include "ctl/core/view.h"
@@ -66,6 +67,7 @@ static int show_deployment(struct ctl *c, enum fails_on fails_on) {
         proxies_check(c, &v.record, PROXIES_ALL, &v.findings);
         view_complete_fixes(&v.findings);
     }
+    if (ok && c->attachment) local_proxy_check(c, &v.record, &v.findings);
     c->lacks_majority = false; /* the findings say so */
     if (ok && c->json)
         view_print_json(&v);

@@ -13,6 +13,7 @@
     "If most sentinels or their folders are lost for good, run 'torc-ctl recover'. At a standby site, "      \
     "run 'torc-ctl takeover SITE' instead."
 
+struct attachment;
 struct deployment;
 
 struct ctl {
@@ -22,6 +23,7 @@ struct ctl {
     struct resp_credentials server_login;
     char *file, *machine, *password_file; /* -f, --machine and --password-file, or NULL */
     struct deployment *deployment; /* what the deployment file says (ctl/deployment/access.h), or NULL */
+    struct attachment *attachment; /* without that file, the local proxy (ctl/attach/attachment.h), or NULL */
     uint64_t deployment_id; /* that the file's folder remembers; sentinels of others are not used. 0: any */
     bool json, yes, dry_run;
     bool takes_server;   /* the command obeys --server */

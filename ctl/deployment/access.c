@@ -59,9 +59,13 @@ bool access_recall(struct io *io, const char *folder, struct record *out) {
     return read_record(io, folder, ACCESS_RECORD_NAME, out);
 }
 
+bool access_recall_of_proxy(struct io *io, const char *folder, struct record *out) {
+    return read_record(io, folder, "proxy/torc-proxy.map", out);
+}
+
 void access_recall_newest(struct io *io, const char *folder, struct record *out) {
     struct record of_proxy = {0};
-    if (access_recall(io, folder, out) && read_record(io, folder, "proxy/torc-proxy.map", &of_proxy) &&
+    if (access_recall(io, folder, out) && access_recall_of_proxy(io, folder, &of_proxy) &&
         record_same_deployment(&of_proxy, out) && record_compare(&of_proxy, out) > 0) {
         record_deinit(out);
         *out = of_proxy;

@@ -153,6 +153,10 @@ static void send_signal(pid_t pid, const struct local_process *p, int signo) {
     if (pid) kill(pid, signo);
 }
 
+void children_signal_proxies(const struct local_process *p, int signo) {
+    send_signal(0, p, signo);
+}
+
 /* -1 if there is no parent, and 0 if it is in another container. Not for the parent, which would lose its
  * lock. */
 static pid_t parent_of(const struct machine *m) {
@@ -397,8 +401,8 @@ __attribute__((noreturn)) static void supervise(struct parent *parent) {
 
 static bool fail_to_supervise(struct machine *m, int error) {
     if (error == EAGAIN || error == EACCES)
-        return ctl_error(m->ctl, "another 'torc-ctl up' has the folder %s, or you may not write there",
-                         m->folder);
+        return ctl_error(m->ctl, "another 'torc-ctl %s' has the folder %s, or you may not write there",
+                         deployment_command(m->deployment), m->folder);
     return ctl_error(m->ctl, "cannot run processes in %s: %s", m->folder, strerror(error));
 }
 
@@ -451,7 +455,8 @@ static bool prepare(struct machine *m) {
     char path[PATH_MAX];
     struct stat lock;
     if (parent_of(m) == 0)
-        return ctl_error(m->ctl, "a 'torc-ctl up' in another container has the folder %s", m->folder);
+        return ctl_error(m->ctl, "a 'torc-ctl %s' in another container has the folder %s",
+                         deployment_command(m->deployment), m->folder);
     if (geteuid() == 0 && children_have_parent(m) && stat(path_of(m, "parent", ".lock", path), &lock) == 0) {
         m->owner = lock.st_uid;
         m->group = lock.st_gid;
@@ -466,8 +471,8 @@ static bool is_running(struct machine *m, const struct local_process *p) {
 static bool signal_parent(struct machine *m, int signo) {
     pid_t parent = parent_of(m);
     return parent <= 0 || kill(parent, signo) == 0 || errno == ESRCH ||
-           ctl_error(m->ctl, "cannot reach the 'torc-ctl up' with the process id %d: %s", (int)parent,
-                     strerror(errno));
+           ctl_error(m->ctl, "cannot reach the 'torc-ctl %s' with the process id %d: %s",
+                     deployment_command(m->deployment), (int)parent, strerror(errno));
 }
 
 static bool start(struct machine *m, const struct local_process *p) {

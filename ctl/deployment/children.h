@@ -16,6 +16,8 @@ bool children_have_parent(const struct machine *m);
  * everything and exits with its code. No link but the ctl's own may exist. */
 bool children_stay_in_foreground(struct machine *m);
 
+/* Signals the proxy and its predecessors, whatever has started them. */
+void children_signal_proxies(const struct local_process *p, int signo);
 /* Whether this is another process, whose program's name has that start. */
 bool children_is_program(pid_t pid, const char *name_start);
 /* Reads the path of a process's working directory, or "". Returns whether that was deleted. */

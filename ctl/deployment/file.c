@@ -141,14 +141,25 @@ static mode_t mode_if_planted(const char *path) {
     return user && lstat(path, &file) == 0 && file.st_uid == user->pw_uid ? file.st_mode : 0;
 }
 
-static bool read_named_file(struct reader *r, const yaml_node_t *node, const char *key, char **path,
-                            struct buf *content) {
+static bool read_unless_planted_link(const char *path, struct buf *content, struct buf *error) {
     struct conf_error err;
     bool absent;
-    if (!read_path(r, node, key, path)) return false;
-    if (S_ISLNK(mode_if_planted(*path))) return fail(r, line_of(node), "%s " PLANTED_ERROR, *path);
-    return conf_posix_files.read(NULL, *path, content, &absent, &err) ||
-           fail(r, line_of(node), "cannot read %s: %s", *path, err.text);
+    if (S_ISLNK(mode_if_planted(path)))
+        buf_printf(error, "%s " PLANTED_ERROR, path);
+    else if (!conf_posix_files.read(NULL, path, content, &absent, &err))
+        buf_printf(error, "cannot read %s: %s", path, err.text);
+    else
+        return true;
+    return false;
+}
+
+static bool read_named_file(struct reader *r, const yaml_node_t *node, const char *key, char **path,
+                            struct buf *content) {
+    struct buf why = {0};
+    bool ok = read_path(r, node, key, path) && (read_unless_planted_link(*path, content, &why) ||
+                                                fail(r, line_of(node), "%s", buf_cstr(&why)));
+    buf_deinit(&why);
+    return ok;
 }
 
 /* --- machines --- */
@@ -279,21 +290,29 @@ static void split_lines(struct slice text, struct texts *out) {
     }
 }
 
+bool deployment_read_passwords(const char *path, struct texts *passwords, struct buf *error) {
+    struct buf content = {0};
+    bool is_read = read_unless_planted_link(path, &content, error);
+    split_lines(conf_file_text(&content), passwords);
+    const char *fault =
+        strlen(buf_cstr(&content)) != content.len ? "has zero bytes; save it as UTF-8, not as UTF-16"
+        : passwords->count == 0                   ? "has no password"
+        : passwords->count > 2 ? "has more than two lines: the password, and during a change the next one"
+                               : NULL;
+    if (is_read && fault) buf_printf(error, "%s %s", path, fault);
+    buf_deinit(&content);
+    return is_read && fault == NULL;
+}
+
 static bool read_passwords(struct reader *r, const yaml_node_t *node, const char *key,
                            enum process_kind kind) {
     if (node == NULL) return true;
-    struct texts *passwords = &r->d->passwords[kind];
-    struct buf content = {0};
+    struct buf why = {0};
     char *path = NULL;
-    bool ok = read_named_file(r, node, key, &path, &content);
-    split_lines(conf_file_text(&content), passwords);
-    if (ok && strlen(buf_cstr(&content)) != content.len)
-        ok = fail(r, line_of(node), "%s has zero bytes; save it as UTF-8, not as UTF-16", path);
-    if (ok && passwords->count == 0) ok = fail(r, line_of(node), "%s has no password", path);
-    if (ok && passwords->count > 2)
-        ok = fail(r, line_of(node),
-                  "%s has more than two lines: the password, and during a change the next one", path);
-    buf_deinit(&content);
+    bool ok =
+        read_path(r, node, key, &path) && (deployment_read_passwords(path, &r->d->passwords[kind], &why) ||
+                                           fail(r, line_of(node), "%s", buf_cstr(&why)));
+    buf_deinit(&why);
     mem_free(path);
     return ok;
 }
@@ -726,19 +745,26 @@ bool deployment_parse(struct deployment *d, const char *path, struct slice text,
     return ok;
 }
 
+bool deployment_read_trusted(const char *path, struct buf *text, struct buf *error) {
+    struct conf_error err;
+    bool absent;
+    if (mode_if_planted(path))
+        buf_printf(error, "%s " PLANTED_ERROR, path);
+    else if (!conf_posix_files.read(NULL, path, text, &absent, &err))
+        buf_printf(error, "%s: %s", path, err.text);
+    else
+        return true;
+    return false;
+}
+
 bool deployment_load(struct deployment *d, const char *path, struct buf *error) {
     struct buf text = {0}, absolute = {0};
     struct conf_error err;
-    bool absent;
     *d = (struct deployment){0};
-    if (mode_if_planted(path)) {
-        buf_printf(error, "%s " PLANTED_ERROR, path);
-        return false;
-    }
-    bool ok = conf_posix_files.absolute(NULL, path, &absolute, &err) &&
-              conf_posix_files.read(NULL, buf_cstr(&absolute), &text, &absent, &err);
+    bool ok = conf_posix_files.absolute(NULL, path, &absolute, &err);
     if (!ok) buf_printf(error, "%s: %s", path, err.text);
-    ok = ok && deployment_parse(d, buf_cstr(&absolute), buf_slice(&text), error);
+    ok = ok && deployment_read_trusted(path, &text, error) &&
+         deployment_parse(d, buf_cstr(&absolute), buf_slice(&text), error);
     buf_deinit(&text);
     buf_deinit(&absolute);
     return ok;

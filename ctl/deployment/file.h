@@ -65,6 +65,7 @@ struct deployment_home {
 /* Everything is owned, and all paths are absolute. */
 struct deployment {
     char *path;
+    bool is_attachment; /* it has only this machine's local proxy (ctl/attach), and no file */
     struct deployment_machine *machines;
     unsigned machine_count;
     unsigned shards, replicas, sentinels, acks;
@@ -102,6 +103,14 @@ bool deployment_load(struct deployment *d, const char *path, struct buf *error);
 /* The same for a text that belongs at the absolute `path`. */
 bool deployment_parse(struct deployment *d, const char *path, struct slice text, struct buf *error);
 void deployment_deinit(struct deployment *d);
+/* Appends a file that decides what root reads or writes. On failure, appends the reason to *error. */
+bool deployment_read_trusted(const char *path, struct buf *text, struct buf *error);
+/* Adds the one or two lines of a password file. On failure, appends the reason to *error. */
+bool deployment_read_passwords(const char *path, struct texts *passwords, struct buf *error);
+/* The command of torc-ctl that starts its processes. */
+static inline const char *deployment_command(const struct deployment *d) {
+    return d->is_attachment ? "attach" : "up";
+}
 
 /* The index of the machine with this host or address, or -1. */
 int deployment_machine_at(const struct deployment *d, const char *host);

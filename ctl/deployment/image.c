@@ -9,9 +9,13 @@
 
 #define VOLUME_VARIABLE "TORC_VOLUME"
 
-bool image_is_in_use(void) {
+const char *image_volume(void) {
     const char *volume = getenv(VOLUME_VARIABLE);
-    return volume && volume[0] == '/';
+    return volume && volume[0] == '/' ? volume : NULL;
+}
+
+bool image_is_in_use(void) {
+    return image_volume() != NULL;
 }
 
 static bool is_within(const char *path, const char *folder) {
@@ -45,7 +49,7 @@ static bool has_servers(const char *folder) {
 
 /* A mount that is added later must not hide the deployment in the volume. */
 const char *image_lasting_folder(const char *folder) {
-    if (!image_is_in_use()) return folder;
-    const char *volume = getenv(VOLUME_VARIABLE);
+    const char *volume = image_volume();
+    if (volume == NULL) return folder;
     return has_mount(folder) && (has_servers(folder) || !has_servers(volume)) ? folder : volume;
 }

@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 
+const char *image_volume(void); /* NULL outside the image */
 /* Advice must not name `down` then: the container has usually ended with the error, and would restart. */
 bool image_is_in_use(void);
 /* Returns `folder`, or the image's volume if `folder` would be deleted with the container. */

@@ -53,6 +53,21 @@ bool machine_await_name(struct ctl *c, bool may_be_unknown, int64_t timeout_ms) 
     return true;
 }
 
+static bool find_programs(struct machine *m) {
+    ssize_t len = readlink("/proc/self/exe", m->programs, sizeof(m->programs) - 1);
+    if (len <= 0)
+        return ctl_error(m->ctl, "cannot find the programs through /proc/self/exe: %s", strerror(errno));
+    *strrchr(m->programs, '/') = '\0';
+    m->runner = !children_have_parent(m) && units_are_available(m) ? &units_runner : &children_runner;
+    return true;
+}
+
+bool machine_init_alone(struct machine *m, struct ctl *c, const struct deployment *d) {
+    *m = (struct machine){
+        .ctl = c, .deployment = d, .folder = d->folder, .owner = (uid_t)-1, .group = (gid_t)-1};
+    return find_programs(m);
+}
+
 bool machine_init(struct machine *m, struct ctl *c) {
     *m = (struct machine){.ctl = c, .deployment = c->deployment, .owner = (uid_t)-1, .group = (gid_t)-1};
     access_resolve_hosts(c->deployment);
@@ -63,9 +78,5 @@ bool machine_init(struct machine *m, struct ctl *c) {
     m->folder = m->index < 0 ? c->deployment->folder : c->deployment->machines[m->index].folder;
     m->disk_dir = m->index < 0 ? c->deployment->disk_dir : c->deployment->machines[m->index].disk_dir;
     digests_load(c->link.io, m->folder);
-    ssize_t len = readlink("/proc/self/exe", m->programs, sizeof(m->programs) - 1);
-    if (len <= 0) return ctl_error(c, "cannot find the programs through /proc/self/exe: %s", strerror(errno));
-    *strrchr(m->programs, '/') = '\0';
-    m->runner = !children_have_parent(m) && units_are_available(m) ? &units_runner : &children_runner;
-    return true;
+    return find_programs(m);
 }

@@ -6,8 +6,6 @@
 #define REACH_MS  1000
 #define MUST_STOP "Nothing was changed. All processes must stop for this change: "
 
-enum transport { TRANSPORT_AGREES, TRANSPORT_UNKNOWN, TRANSPORT_PLAIN, TRANSPORT_TLS };
-
 static bool presents_certificate(const struct address *at) {
     struct io_addr address;
     if (!io_addr_parse(&address, at->host, at->port) && io_addr_resolve(&address, at->host, at->port) != 0)
@@ -21,7 +19,7 @@ static bool answers(struct ctl_link *link, const struct address *at, bool use_tl
 }
 
 /* A plaintext port may leave a handshake unanswered. The last look is for a process that has just started. */
-static enum transport probe(struct ctl_link *link, const struct address *at, bool wants_tls) {
+enum transport transport_probe(struct ctl_link *link, const struct address *at, bool wants_tls) {
     if (answers(link, at, wants_tls)) return TRANSPORT_AGREES;
     bool is_plain = wants_tls && answers(link, at, false);
     if (!is_plain && (link->timed_out || !presents_certificate(at))) return TRANSPORT_UNKNOWN;
@@ -62,7 +60,7 @@ bool transport_check(struct machine *m, const struct layout *l) {
             (has_agreement && !machine_has(m, p)))
             continue;
         struct address at = ADDRESS_OF(p);
-        enum transport found = probe(&link, &at, m->ctl->link.use_tls);
+        enum transport found = transport_probe(&link, &at, m->ctl->link.use_tls);
         if (found != TRANSPORT_UNKNOWN || link.timed_out) texts_add(&asked, slice_of(p->host), 0);
         has_agreement |= found == TRANSPORT_AGREES;
         if (found == TRANSPORT_AGREES || found == TRANSPORT_UNKNOWN) continue;

@@ -21,10 +21,11 @@ struct unit {
     char drop_ins[128]; /* its folder of drop-ins */
 };
 
-static struct unit unit_of(const struct local_process *p) {
+static struct unit unit_of(const struct machine *m, const struct local_process *p) {
     struct unit u;
     const char *port = strchr(p->name, '-');
-    snprintf(u.name, sizeof(u.name), "torc-%s@up%s.service", process_kind_name(p->kind), port ? port : "");
+    snprintf(u.name, sizeof(u.name), "torc-%s@%s%s.service", process_kind_name(p->kind),
+             deployment_command(m->deployment), port ? port : "");
     snprintf(u.drop_ins, sizeof(u.drop_ins), UNITS_FOLDER "/%s.d", u.name);
     return u;
 }
@@ -55,7 +56,10 @@ static enum ownership ownership(const struct machine *m, const char *drop_ins) {
 static bool has_units(const struct machine *m) {
     glob_t found = {0};
     bool has = false;
-    glob(UNITS_FOLDER "/torc-*@up*.service.d", 0, NULL, &found);
+    char pattern[64];
+    snprintf(pattern, sizeof(pattern), UNITS_FOLDER "/torc-*@%s*.service.d",
+             deployment_command(m->deployment));
+    glob(pattern, 0, NULL, &found);
     for (size_t i = 0; i < found.gl_pathc && !has; i++)
         has = ownership(m, found.gl_pathv[i]) == UNIT_OURS;
     globfree(&found);
@@ -86,9 +90,9 @@ static bool is_visible(struct machine *m, const char *path, const char *target) 
         if (strncmp(target, hidden[i], strlen(hidden[i])) == 0 &&
             strcspn(target + strlen(hidden[i]), "/") == 0)
             return ctl_error(m->ctl,
-                             "%s is hidden from Torc's units, like all of %s/. Move it, or run 'torc-ctl up "
+                             "%s is hidden from Torc's units, like all of %s/. Move it, or run 'torc-ctl %s "
                              "--foreground'",
-                             path, hidden[i]);
+                             path, hidden[i], deployment_command(m->deployment));
     return true;
 }
 
@@ -155,7 +159,7 @@ static bool prepare(struct machine *m) {
 
 /* A unit counts while its start is queued, but not in the pause after a failure. */
 static bool is_running(struct machine *m, const struct local_process *p) {
-    struct unit u = unit_of(p);
+    struct unit u = unit_of(m, p);
     char state[SUBPROCESS_OUTPUT_MAX];
     const char *argv[] = {"systemctl", "show", "--all", "--property=MainPID,Job", u.name, NULL};
     if (ownership(m, u.drop_ins) != UNIT_OURS || !subprocess_run(argv, SLICE(""), state)) return false;
@@ -165,10 +169,17 @@ static bool is_running(struct machine *m, const struct local_process *p) {
 /* The process may write only its own folder and disk-dir, and not /etc/torc, from where root takes the
  * deployment file. */
 static void print_drop_in(const struct machine *m, const struct local_process *p, struct buf *out) {
-    buf_append_str(out, "# 'torc-ctl up' replaces this file, and 'torc-ctl down' deletes it. Use 'systemctl "
-                        "edit' for changes.\n[Service]");
+    const struct deployment *d = m->deployment;
+    buf_printf(out,
+               "# 'torc-ctl %s' replaces this file, and 'torc-ctl %s' deletes it. Use 'systemctl "
+               "edit' for changes.\n[Service]",
+               deployment_command(d), d->is_attachment ? "detach" : "down");
     buf_printf(out, FOLDER_KEY "%s\nEnvironment=\"CONFIG=%s\"\n", p->folder, p->conf);
     buf_printf(out, "StateDirectory=\nReadWritePaths=\nReadWritePaths=\"%s\"\nRestart=always\n", p->folder);
+    /* An application's container may have mounted the socket's folder, so that must outlive a restart. */
+    if (d->is_attachment)
+        buf_append_str(out, "RuntimeDirectory=\nRuntimeDirectory=" UNITS_SOCKETS_NAME
+                            "\nRuntimeDirectoryPreserve=yes\n");
     if (p->kind == PROCESS_SERVER && m->disk_dir)
         buf_printf(out, "ReadWritePaths=\"%s\"\n[Unit]\nRequiresMountsFor=\"%s\"\n", m->disk_dir,
                    m->disk_dir);
@@ -200,7 +211,7 @@ static bool install(struct machine *m, const struct local_process *p, const stru
 }
 
 static bool start(struct machine *m, const struct local_process *p) {
-    struct unit u = unit_of(p);
+    struct unit u = unit_of(m, p);
     struct stat folder;
     if (ownership(m, u.drop_ins) == UNIT_FOREIGN)
         return ctl_error(m->ctl,
@@ -214,7 +225,7 @@ static bool start(struct machine *m, const struct local_process *p) {
 }
 
 static bool stop(struct machine *m, const struct local_process *p) {
-    struct unit u = unit_of(p);
+    struct unit u = unit_of(m, p);
     char text[SUBPROCESS_OUTPUT_MAX];
     if (ownership(m, u.drop_ins) != UNIT_OURS) return true;
     if (!is_root(m) || !systemctl(m, "disable", "--now", &u)) return false;
@@ -226,7 +237,7 @@ static bool stop(struct machine *m, const struct local_process *p) {
 }
 
 static void describe_log(struct machine *m, const struct local_process *p, struct buf *out) {
-    struct unit u = unit_of(p);
+    struct unit u = unit_of(m, p);
     buf_printf(out, "'journalctl -u %s'", u.name);
 }
 

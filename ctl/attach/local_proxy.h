@@ -1,0 +1,18 @@
+/* The process of a local proxy: its configuration, its start, and changes that close no client. All functions
+ * need c->attachment, after attachment_derive. Those that return false have called ctl_error. */
+#ifndef TORC_CTL_ATTACH_LOCAL_PROXY_H
+#define TORC_CTL_ATTACH_LOCAL_PROXY_H
+
+#include "common/health/findings.h"
+#include "ctl/attach/attachment.h"
+
+/* Appends the configuration, and has the installed proxy judge it. Nothing is written. */
+bool local_proxy_render(struct ctl *c, struct buf *out);
+/* Whether a process could listen at its address now. */
+bool local_proxy_has_free_address(struct ctl *c);
+/* Stores the configuration, and returns once a process of the installed release listens with it. */
+bool local_proxy_run(struct ctl *c, struct slice configuration);
+/* Adds a finding unless it serves all shards of the record. */
+void local_proxy_check(struct ctl *c, const struct record *r, struct findings *out);
+
+#endif
