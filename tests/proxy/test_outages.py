@@ -41,6 +41,7 @@ WAYS = {
     "blpop": "BLPOP {a} 1",
     "blpop-across": "BLPOP {h} {a} 1",
     "xread-block": "XREAD BLOCK 1000 STREAMS {a} 0",
+    "xread-block-across": "XREAD BLOCK 1000 STREAMS {h} {a} $ $",
     "dbsize": "DBSIZE",
     "keys": "KEYS nothing*",
     "randomkey": "RANDOMKEY",
@@ -63,7 +64,7 @@ WAYS = {
     "monitor": "MONITOR",
     "refused": "CLUSTER NODES",
 }
-BLOCKING = {"blpop", "blpop-across", "xread-block"}
+BLOCKING = {"blpop", "blpop-across", "xread-block", "xread-block-across"}
 WRITING = {"write", "script", "script-across", "mset", "msetex", "multi", "multi-across"}  # they create `a`
 LOCAL = {"echo", "monitor", "refused"}
 NEVER_WAITING = {"lastsave", "kill", "wait"}  # an operator's commands; and no successor can confirm a former primary's writes
@@ -71,6 +72,13 @@ SUBSCRIBING = {"subscribe"}  # it has no error, so its client is closed instead
 RULED = [way for way in WAYS if way not in LOCAL | NEVER_WAITING]
 TIMED = [way for way in RULED if way not in BLOCKING | SUBSCRIBING]
 KEYED = [way for way in TIMED if "{a}" in WAYS[way]]
+
+# A worker of several queues. `h` and `i` are on healthy shards, and each gets a job while `a` is unavailable.
+QUEUES = {"blpop": ("RPUSH {} job", "BLPOP {a} {h} {b} {i} 0"),
+          "blmpop": ("RPUSH {} job", "BLMPOP 0 3 {a} {h} {i} LEFT COUNT 2"),
+          "bzpopmin": ("ZADD {} 1 job", "BZPOPMIN {h} {a} {i} 0"),
+          "xread": ("XADD {} 1-1 job 1", "XREAD BLOCK 0 STREAMS {a} {h} $ 0"),
+          "xreadgroup": ("XADD {} 1-1 job 1", "XREADGROUP GROUP group worker BLOCK 0 STREAMS {a} {h} > >")}
 
 # What a shared connection has done before the outage.
 PASTS = {"producer": ["LPUSH {a} job", "ZADD {a} 1 job", "LRANGE {a} 0 -1", "EVAL return('id') 1 {a}", "EVAL return({{1}}) 1 limit", "LPOP list"],
@@ -135,12 +143,14 @@ class Scene:
     def send(self, kind, way, prefix="page", more=0, connection=None):
         """The caller sends `more` commands behind it."""
         keys = {"a": self.key(prefix, "b"), "b": self.key(prefix, "b"), "h": self.key(prefix, "c")}
-        commands = commands_of(way, keys)
+        return self.send_commands(kind, way, keys["a"], commands_of(way, keys), more, connection)
+
+    def send_commands(self, kind, way, key, commands, more=0, connection=None):
         connection = connection or self.deployment.proxy.connect()
         connection.socket.settimeout(None)
         connection.convert_error = ErrorText
         connection.socket.sendall(b"".join(map(encode, commands)))
-        seen = Seen(keys["a"], time.monotonic(), len(commands) + more)
+        seen = Seen(key, time.monotonic(), len(commands) + more)
         self.seen.setdefault((kind, way), []).append(seen)
         self.connections.append(connection)
         threading.Thread(target=self.read, args=(connection, seen), daemon=True).start()
@@ -156,6 +166,18 @@ class Scene:
     def send_all(self):
         for way in WAYS:
             self.send("plain", way)
+
+    def prepare_queues(self):
+        queues = {way: {name: self.key("queue", group) for name, group in zip("abhi", "bbca", strict=True)} for way in QUEUES}
+        for key in queues["xreadgroup"].values():
+            self.deployment.proxy.run("XGROUP", "CREATE", key, "group", 0, "MKSTREAM")
+        return queues
+
+    def send_workers(self, queues):
+        for way, (add, take) in QUEUES.items():
+            for name in "ih":
+                self.deployment.proxy.run(*add.format(queues[way][name]).split())
+            self.send_commands("queues", way, queues[way]["h"], [take.format(**queues[way]).split()])
 
     def have_ended(self, *kinds):
         return all(seen.ended for (kind, _), clients in self.seen.items() if kind in kinds for seen in clients)
@@ -181,11 +203,14 @@ def stay_down(sandbox, shards, is_silent):
     """Clients come at once, and again when the shard has been down for long. These waits on the clock are the rules' own."""
     scene = Scene(sandbox, shards, 1)
     old = {kind: [scene.connect(*past) for _ in 2 * KEYED] for kind, past in PASTS.items()}
+    queues = [scene.prepare_queues() for _ in range(2)]
     (scene.victim.pause if is_silent else scene.victim.kill)()
     began = time.monotonic()
     for moment in 0, TIMEOUT_S + 1:
         sleep_until(began + moment)
         scene.send_all()
+        if shards == 3 and (moment or not is_silent):  # a try would wait for a silent shard that has got it
+            scene.send_workers(queues.pop())
         for way in KEYED:
             scene.send("awaited", way, "rq")
             scene.send("worker", way, "rq", 1).send("GET", scene.key("rq", "a"))
@@ -290,6 +315,12 @@ def test_a_blocking_command_ends_at_its_own_timeout(scene, outage, way):
         assert seen.replies == [None], seen
     for seen in scene.seen["plain", way][outage == "silence":]:
         assert seen.ended - seen.sent < 1 + SLACK_S, seen
+
+
+@table(LASTING, QUEUES, [3])
+def test_a_worker_is_served_from_its_first_queue_on_a_healthy_shard(scene, way):
+    for seen in scene.seen["queues", way]:
+        assert seen.ended and seen.ended < scene.mended and seen.key in str(seen.replies) and "job" in str(seen.replies), seen
 
 
 @table(LASTING, TIMED)

@@ -3,10 +3,11 @@ import time
 
 import pytest
 
-from lib import wait_until
+from lib import Deployment, succeeds, wait_until
 from lib.moves import slot_of, start_move, wait_for_plan
 from lib.proxy_clients import pipeline
 from lib.resp import ReplyError, replies
+from lib.scaling import CLUSTER_MODE
 from lib.shards import start_shards, transactions_across
 from lib.transactions import block, count, key_on
 
@@ -152,6 +153,24 @@ def test_a_worker_whose_shard_hangs_or_is_down_delays_no_other(deployment):
     producer.run("CONFIG", "SET", "request-timeout", 500)
     assert replies(producer, [("BRPOP", a, last, 0.001)])[0].startswith("CLUSTERDOWN")
     assert pipeline(producer, [("LPUSH", a, "second"), ("BRPOP", b, a, 0), ("BRPOP", b, a, 0)])[1:] == [[b, b"first"], [a, b"second"]]
+
+
+def test_workers_outlast_the_shard_of_one_queue_and_get_each_job_once(sandbox):
+    deployment = Deployment(sandbox, {"shard%d" % i: 1 for i in range(3)}, use_ctl=True, server_options=(*CLUSTER_MODE, "--appendonly", "yes"))
+    deployment.start(replicate=False)
+    proxy, (a, b, last) = deployment.proxy, keys(deployment)
+    workers, producer = [block(proxy, "BRPOP", last, a, b, 0) for _ in range(8)], proxy.connect()
+    victim = deployment.primary("shard2")
+    victim.kill()
+    pipeline(producer, [("LPUSH", a, *range(100)), ("LPUSH", b, *range(100, 200))])
+    jobs = [int(worker.read()[1]) for worker in workers]
+    rest = [int(workers[0].run("BRPOP", last, a, b, 0)[1]) for _ in range(200 - len(workers))]
+    assert sorted(jobs) + rest == list(range(200))
+    waiting = block(proxy, "BRPOP", last, a, b, 0)
+    victim.start()
+    deployment.wait_until_healthy()
+    wait_until(lambda: succeeds(producer.run, "LPUSH", last, "back"), "the shard takes a job")
+    assert waiting.read() == [last, b"back"]
 
 
 def test_workers_follow_their_slots_to_one_shard_and_back(deployment):

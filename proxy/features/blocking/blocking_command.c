@@ -39,6 +39,7 @@ static bool parse_count(struct blocking_command *c, struct slice word) {
 static bool parse_mpop(struct blocking_command *c, const struct slice *argv, int argc) {
     int64_t keys;
     if (!is_number(argv[2], 1, &keys) || keys > argc - 4) return false;
+    c->key_count_at = 2;
     c->first_key = 3;
     c->key_count = (int)keys;
     int end = c->first_key + c->key_count;

@@ -18,12 +18,13 @@ enum blocking_kind {
 struct blocking_command {
     enum blocking_kind kind;
     int first_key, key_count; /* the keys that it waits for; a stream's id is `key_count` words further */
-    bool has_destination;     /* a move, whose destination follows its source */
-    int group;                /* the consumer follows it */
-    int claim_idle;           /* the value of CLAIM */
-    uint32_t takes;           /* at most so many elements of a key */
-    uint32_t needs;           /* and at least so many */
-    bool is_ordinary; /* false: a server may refuse it, or answer at once although the keys are empty */
+    int key_count_at;
+    bool has_destination; /* a move, whose destination follows its source */
+    int group;            /* the consumer follows it */
+    int claim_idle;       /* the value of CLAIM */
+    uint32_t takes;       /* at most so many elements of a key */
+    uint32_t needs;       /* and at least so many */
+    bool is_ordinary;     /* false: a server may refuse it, or answer at once although the keys are empty */
 };
 
 struct entry_id {
@@ -36,6 +37,11 @@ struct blocking_command blocking_command_parse(const struct command_spec *spec, 
 /* How many keys it has from `first_key` on, including a destination. */
 static inline int blocking_command_all_keys(const struct blocking_command *c) {
     return c->key_count + c->has_destination;
+}
+
+/* Whether it can be served from some of its keys, while the shard of the others is lost. */
+static inline bool blocking_command_may_omit_keys(const struct blocking_command *c) {
+    return c->is_ordinary && c->key_count > 1;
 }
 
 /* Accepts "5" and "5-1". Anything else gives 0-0 and false. */

@@ -4,7 +4,8 @@
  * No wake-up is lost: a key is served after each check and after the end of each try for it, and any change,
  * or try that may have left an element, causes another check.
  *
- * A ticket with a shard that is down is passed over, and keeps its place. A shard may also hang unnoticed. So
+ * A ticket with a shard that is down is passed over, and keeps its place, until that shard is lost and its
+ * keys can be left out. A shard may also hang unnoticed. So
  * a try that is overdue keeps its reservation only against tickets that need all of its shards. */
 #include "proxy/features/blocking/wait_queues.h"
 #include "common/base/mem.h"
@@ -124,8 +125,9 @@ static void flush(struct wait_queues *q) {
 #define STAKES_FOR(s, t) for (struct stake *s = (t)->stakes; s < (t)->stakes + (t)->command.key_count; s++)
 
 struct shards {
-    uint64_t bits;
+    uint64_t bits;               /* of those that a try needs */
     const struct upstream *down; /* one that is, or NULL */
+    bool prevents_try;
 };
 
 static struct shards shards_of(const struct wait_queues *q, const struct ticket *t) {
@@ -134,8 +136,10 @@ static struct shards shards_of(const struct wait_queues *q, const struct ticket 
     for (int i = 0; i < blocking_command_all_keys(&t->command); i++) {
         const struct upstream *u =
             servers_owner(s, router_key_place(&s->router, t->db, t->argv[t->command.first_key + i]));
-        if (u) found.bits |= u->bit;
-        if (u && upstream_is_down(u)) found.down = u;
+        if (upstream_is_unavailable(u)) found.down = u;
+        if (u == NULL || (upstream_is_lost(u) && blocking_command_may_omit_keys(&t->command))) continue;
+        found.bits |= u->bit;
+        found.prevents_try |= found.down == u;
     }
     return found;
 }
@@ -205,7 +209,7 @@ static void serve(struct wait_queues *q, struct awaited_key *key) {
         struct ticket *t = s->ticket;
         if (!has_news(s)) continue;
         struct shards shards = shards_of(q, t);
-        if (shards.down) {
+        if (shards.prevents_try) {
             if (t->stalled_us == 0) t->stalled_us = io_now_us(q->clients->thread->io);
             is_held_up = true;
         } else if (competes && !reserve(q, s, shards.bits)) {
@@ -393,7 +397,7 @@ static void wait_in_outage(struct wait_queues *q, struct ticket *t) {
 static void tend_ticket(struct wait_queues *q, struct ticket *t) {
     struct shards shards = shards_of(q, t);
     bool is_passed_over = false;
-    STAKES_FOR(s, t) is_passed_over |= shards.down && has_news(s);
+    STAKES_FOR(s, t) is_passed_over |= shards.prevents_try && has_news(s);
     if (t->unconfirmed == 0 && !is_passed_over) t->stalled_us = 0;
     if (t->stalled_us && shards.down && q->clients->thread->conf->set_timeout_ms == 0) wait_in_outage(q, t);
     if (t->stalled_us && retry_is_over(q->clients->thread, t->stalled_us))

@@ -2,6 +2,7 @@
  * wait sees what was there before the command. */
 #include "proxy/features/blocking/waiters.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/private.h"
@@ -29,6 +30,7 @@ struct waiter {
     unsigned lookups; /* unanswered requests for the meaning of `$` */
     bool is_busy;     /* a try, a pause before one, or the lookups are in progress */
     bool has_tried;
+    bool lacks_ids;   /* a `$` is left, because its shard is unavailable. So it polls, outside the queues */
     bool is_orphan;   /* its client has left, or was answered, while it was busy */
     bool has_blocked; /* its keys were found empty */
     bool is_over;     /* it has timed out or was unblocked */
@@ -36,6 +38,21 @@ struct waiter {
 };
 
 static void start_try(struct waiter *w);
+static void begin(struct waiter *w);
+
+static uint32_t place_of_key(const struct waiter *w, int key) {
+    return router_key_place(&w->clients->servers->router, w->db, w->argv[w->command.first_key + key]);
+}
+
+static struct upstream *shard_of_key(const struct waiter *w, int key) {
+    return servers_owner(w->clients->servers, place_of_key(w, key));
+}
+
+static const struct upstream *unavailable_shard(const struct waiter *w) {
+    for (int i = 0; i < blocking_command_all_keys(&w->command); i++)
+        if (upstream_is_unavailable(shard_of_key(w, i))) return shard_of_key(w, i);
+    return NULL;
+}
 
 /* --- ending --- */
 
@@ -83,10 +100,12 @@ static bool has_ended(const struct waiter *w) {
 static void on_timeout(struct io_timer *timer) {
     struct waiter *w = LIST_OWNER(timer, struct waiter, timeout);
     struct client *c = w->whole->client;
+    bool is_harmless = blocked_pops(w->whole->spec) || w->command.kind == BLOCKING_STREAM;
     w->is_over = true;
     if (w->has_blocked && !w->is_busy) {
         finish_unserved(w);
-    } else if (c && c->outage.since_us && w->is_busy && blocked_pops(w->whole->spec) && !c->tracker) {
+    } else if (c && w->is_busy && is_harmless && !c->tracker &&
+               (c->outage.since_us || unavailable_shard(w))) {
         waiters_leave(c);
         blocked_time_out(c->thread, w->whole);
     } else if (c) {
@@ -138,7 +157,7 @@ static void announce_consumer(const struct waiter *w) {
     for (int i = 0; i < w->command.key_count; i++) {
         struct slice key = w->argv[w->command.first_key + i];
         struct request *r = request_new(c->thread, NULL, request_ignore, NULL);
-        r->place = router_key_place(&c->servers->router, w->db, key);
+        r->place = place_of_key(w, i);
         redirect_send_in(w->clients, r, w->db, c->out.writer.proto, c->conns_id,
                          (struct slice[]){SLICE("XREADGROUP"), SLICE("GROUP"), group[0], group[1],
                                           SLICE("STREAMS"), key,
@@ -147,20 +166,14 @@ static void announce_consumer(const struct waiter *w) {
     }
 }
 
-static struct places places_of_keys(const struct waiter *w) {
-    const struct router *router = &w->clients->servers->router;
-    struct places places = {PLACE_NONE, false};
-    for (int i = 0; i < blocking_command_all_keys(&w->command); i++)
-        router_add_place(router, &places, router_key_place(router, w->db, w->argv[w->command.first_key + i]));
-    return places;
-}
-
 /* If its slots have come together, the command blocks at their server, like those that arrive from now on.
  * Otherwise these would always be served first. */
 static void move_to_server(struct waiter *w) {
     struct request *r = w->whole;
     struct client *c = r->client;
-    struct places places = places_of_keys(w);
+    struct places places = {PLACE_NONE, false};
+    for (int i = 0; i < blocking_command_all_keys(&w->command); i++)
+        router_add_place(&c->servers->router, &places, place_of_key(w, i));
     struct upstream *u =
         places.first < 0 || c->own ? NULL : servers_owner(c->servers, (uint32_t)places.first);
     struct backend *b = u ? private_take(c, u) : NULL;
@@ -209,7 +222,7 @@ static void on_pause_over(struct thread *t, struct retry *retry) {
     if (has_ended(w))
         finish_unserved(w);
     else
-        start_try(w);
+        (w->lacks_ids ? begin : start_try)(w);
 }
 
 static void sleep_again(struct waiter *w) {
@@ -225,7 +238,8 @@ static void sleep_again(struct waiter *w) {
 static bool has_met_failure(const struct waiter *w, struct slice reply) {
     if (w->clients->thread->closing || w->clients->thread->conf->set_timeout_ms) return false;
     return (resp_is_error(reply, ERROR_CLUSTERDOWN) && !resp_is_error(reply, ERROR_SLOT_UNSERVED)) ||
-           resp_is_error(reply, ERROR_TRYAGAIN);
+           resp_is_error(reply, ERROR_TRYAGAIN) ||
+           (w->command.kind == BLOCKING_STREAM && resp_is_error(reply, ERROR_MAY_HAVE_RUN));
 }
 
 static void on_tried(void *owner, struct buf *reply) {
@@ -234,9 +248,10 @@ static void on_tried(void *owner, struct buf *reply) {
     if (text.ptr[0] != '-') request_forget_name(w->whole); /* the next try is another request */
     if (is_null(text) && has_ended(w)) {
         finish_unserved(w);
-    } else if (is_null(text)) {
+    } else if (is_null(text) && !w->lacks_ids) {
         sleep_again(w);
-    } else if (has_met_failure(w, text) || (resp_is_error(text, ERROR_TRYAGAIN) && !has_ended(w))) {
+    } else if (is_null(text) || has_met_failure(w, text) ||
+               (resp_is_error(text, ERROR_TRYAGAIN) && !has_ended(w))) {
         retry_after(w->clients->thread, &w->retry, UINT8_MAX, on_pause_over);
     } else {
         if (w->whole->client) departure_check(w->whole->client, text);
@@ -249,25 +264,50 @@ static void on_tried(void *owner, struct buf *reply) {
     }
 }
 
+/* Leaves out the keys of lost shards, and returns false if that is impossible. A try whose reply was lost has
+ * a name, under which only the same command may be sent. */
+static bool append_for_other_shards(const struct waiter *w, struct buf *text) {
+    const struct blocking_command *c = &w->command;
+    if (!blocking_command_may_omit_keys(c) || w->whole->name) return false;
+    int words_per_key = c->kind == BLOCKING_STREAM || c->kind == BLOCKING_GROUP ? 2 : 1, count = 0;
+    struct slice *words = mem_alloc((size_t)w->argc * sizeof(*words));
+    for (int i = 0, at = -c->first_key; i < w->argc; i++, at++) {
+        bool is_of_key = at >= 0 && at < words_per_key * c->key_count;
+        struct upstream *u = is_of_key ? shard_of_key(w, at % c->key_count) : NULL;
+        if (upstream_is_lost(u))
+            backends_probe(u);
+        else
+            words[count++] = w->argv[i];
+    }
+    char number[NUM_INT64_CHARS_MAX];
+    int keys = c->key_count - (w->argc - count) / words_per_key;
+    if (c->key_count_at) words[c->key_count_at] = (struct slice){number, num_format_int64(number, keys)};
+    if (keys) backend_append_words(text, words, count);
+    mem_free(words);
+    return keys;
+}
+
 static void start_try(struct waiter *w) {
     struct buf text = {0};
     struct across_request request = {
         .whole = w->whole, .is_repeat = w->has_tried, .done = on_tried, .owner = w};
     w->is_busy = w->has_tried = true;
-    backend_append_words(&text, w->argv, w->argc);
+    if (likely(!servers_unavailable(w->clients->servers)) || !append_for_other_shards(w, &text))
+        backend_append_words(&text, w->argv, w->argc);
     request.text = buf_slice(&text);
     across_start(&request);
     buf_deinit(&text);
 }
 
-static void begin(struct waiter *w) {
-    if (w->command.is_ordinary)
-        enter_queues(w);
-    else
-        start_try(w);
-}
-
 /* --- `$` in XREAD: it must mean the same id in every try --- */
+
+static void end_lookup(struct waiter *w) {
+    if (--w->lookups) return;
+    if (w->whole->reply.len || w->whole->client == NULL)
+        finish(w);
+    else
+        (w->command.is_ordinary && !w->lacks_ids ? enter_queues : start_try)(w);
+}
 
 static void on_last_entry(struct request *r) {
     struct waiter *w = r->owner;
@@ -275,23 +315,25 @@ static void on_last_entry(struct request *r) {
     const char *at = r->reply.ptr, *end = at + r->reply.len;
     struct resp_token token;
     bool has_entry = at[0] == '*';
-    if (!has_entry && w->whole->reply.len == 0) buf_append_slice(&w->whole->reply, buf_slice(&r->reply));
-    for (int i = 0; i < 3 && has_entry; i++) /* the headers of the reply and of its entry, then the id */
-        has_entry = resp_token_next(&at, end, &token);
-    buf_append_slice(id, has_entry ? token.text : SLICE("0-0"));
-    w->argv[w->command.first_key + w->command.key_count + (int)r->part] = buf_slice(id);
-    if (--w->lookups) return;
-    if (w->whole->reply.len || w->whole->client == NULL)
-        finish(w);
-    else
-        begin(w);
+    if (has_entry) {
+        for (int i = 0; i < 3 && has_entry; i++) /* the headers of the reply and of its entry, then the id */
+            has_entry = resp_token_next(&at, end, &token);
+        buf_append_slice(id, has_entry ? token.text : SLICE("0-0"));
+        w->argv[w->command.first_key + w->command.key_count + (int)r->part] = buf_slice(id);
+    } else if (has_met_failure(w, buf_slice(&r->reply))) {
+        w->lacks_ids = true;
+    } else if (w->whole->reply.len == 0) {
+        buf_append_slice(&w->whole->reply, buf_slice(&r->reply));
+    }
+    end_lookup(w);
 }
 
-static void look_up_last_ids(struct waiter *w) {
+static void begin(struct waiter *w) {
     int count = w->command.key_count;
     const struct slice *keys = &w->argv[w->command.first_key];
-    w->last_ids = mem_zalloc((size_t)count * sizeof(*w->last_ids));
-    for (int i = 0; i < count; i++) {
+    w->lacks_ids = false;
+    w->lookups = 1;
+    for (int i = 0; w->last_ids && i < count; i++) {
         if (!slice_eq(keys[count + i], SLICE("$"))) continue;
         struct request *r = request_new(w->clients->thread, NULL, on_last_entry, w);
         r->part = (uint32_t)i;
@@ -301,6 +343,7 @@ static void look_up_last_ids(struct waiter *w) {
             (struct slice[]){SLICE("XREVRANGE"), keys[i], SLICE("+"), SLICE("-"), SLICE("COUNT"), SLICE("1")},
             6);
     }
+    end_lookup(w);
 }
 
 /* --- starting --- */
@@ -324,6 +367,7 @@ void waiters_block(struct request *whole, struct slice text) {
     w->command.is_ordinary &= timeout_ms >= 0;
     if (timeout_ms > 0)
         io_timer_set(c->thread->io, &w->timeout, io_now_us(c->thread->io) + timeout_ms * 1000);
-    if (w->command.kind == BLOCKING_STREAM) look_up_last_ids(w);
-    if (w->lookups == 0) begin(w);
+    if (w->command.kind == BLOCKING_STREAM)
+        w->last_ids = mem_zalloc((size_t)w->command.key_count * sizeof(*w->last_ids));
+    begin(w);
 }

@@ -7,7 +7,8 @@
  *
  * A try is a transaction across shards that does not block. It sees all keys at one moment, so it serves the
  * first key that has an element. Nothing is popped but by a try, and an element popped for a client that has
- * left is put back. */
+ * left is put back. A try leaves out the keys of a lost shard (servers/upstream.h), so the others are served.
+ */
 #ifndef TORC_PROXY_WAITERS_H
 #define TORC_PROXY_WAITERS_H
 
