@@ -315,6 +315,8 @@ static bool advance(struct relay *r, struct queue *q) {
             deliver_here(q);
         else if (!gate->promised || gate->suspended || q->current.journal_position <= gate->safe)
             send_batch(r, q);
+        else
+            commit_gate_note_wait(gate);
         if (q->current.count) break;
     }
     return true;

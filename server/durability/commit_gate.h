@@ -47,6 +47,9 @@ struct commit_gate {
     /* See commit_gate_expects_failover; may be NULL. */
     bool (*expects_failover)(void *guard);
     void *guard;
+    /* See commit_gate_note_wait; may be NULL. */
+    void (*awaited)(void *journal);
+    void *journal;
 };
 #define COMMIT_GATE_CELLS 4096
 
@@ -63,6 +66,10 @@ uint64_t commit_gate_position_of(const struct commit_gate *gate, uint64_t hash);
 /* The session's next replies depend on the last write to a key of this hash (or, _all, of any key). */
 void commit_gate_saw(struct commit_gate *gate, struct session *s, uint64_t hash);
 void commit_gate_saw_all(struct commit_gate *gate, struct session *s);
+/* Output is held until `safe` has moved. A replica's journal is in no hurry unless it is told so. */
+static inline void commit_gate_note_wait(const struct commit_gate *gate) {
+    if (gate->awaited) gate->awaited(gate->journal);
+}
 /* The journal is safe up to `position`. */
 void commit_gate_advance(struct commit_gate *gate, uint64_t position);
 /* The journal fails: what waits is answered with `error`, and nothing waits until it is resumed. */

@@ -200,10 +200,11 @@ static void add_mark(struct client *c, struct resp_chunk *chunk, uint64_t positi
     *mark = (struct gate_mark){position, chunk, .withheld = withheld, .since_ms = net_now_ms(c->net)};
     if (c->postponed) {
         postponed_fill_mark(c->postponed, mark);
-        return;
+    } else {
+        mark->durability_wait = c->session.durability_wait;
+        c->session.durability_wait = NULL;
     }
-    mark->durability_wait = c->session.durability_wait;
-    c->session.durability_wait = NULL;
+    if (mark->position > c->net->gate->safe) commit_gate_note_wait(c->net->gate);
 }
 
 static void pop_mark(struct gate_marks *m) {

@@ -201,6 +201,10 @@ static void on_moved(void *owner) {
     if (a->published) commit_gate_advance(gate_of(a), journal_safe(&a->journal));
 }
 
+static void on_awaited(void *journal) {
+    journal_note_wait(journal);
+}
+
 static void on_failed(void *owner, int error, bool broken) {
     struct aof *a = owner;
     if (error == ESTALE) {
@@ -342,6 +346,8 @@ void aof_init(struct aof *a, const struct aof_parts *parts) {
                    a->conf.file_name);
     journal_init(&a->journal, parts->io, &a->events, 0);
     aof_apply_policy(a);
+    gate_of(a)->awaited = on_awaited;
+    gate_of(a)->journal = &a->journal;
     exec_add_hook(parts->exec, &(struct exec_hook){HOOK_AOF_FAILING, a, gate_active, .admit = gate_check});
     exec_add_hook(parts->exec,
                   &(struct exec_hook){HOOK_AOF_BACKPRESSURE, a, hold_is_active, .admit = hold_check});
@@ -791,6 +797,7 @@ void aof_turn(struct aof *a) {
     if (waits_for_base(a)) journal_anew(&a->journal);
     /* Only here, between units: a transaction that turns it off is journaled whole. */
     if (unlikely(a->state == AOF_STOPPING) && a->journaling) aof_listen(a, false);
+    a->journal.may_batch = a->has_uplink && a->state == AOF_ON && a->conf.fsync != JOURNAL_SYNC_ALWAYS;
     journal_turn(&a->journal);
     if (unlikely(a->behind_us || is_behind(a))) look_at_backlog(a);
     if (a->state == AOF_ON && (a->parts.keyspace->follows || a->gap.is_open)) aof_gap_turn(a);

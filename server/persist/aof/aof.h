@@ -135,6 +135,7 @@ struct aof {
     bool registered, journaling;
     bool published;  /* the manifest on disk, with what the journal says is safe, is all there is in memory */
     bool has_failed; /* the disk has refused what clients were promised, and has not recovered since */
+    bool has_uplink; /* set by replication: the writes come from a primary that is still linked */
     bool walking;    /* the walk under way is the rewrite's */
     bool gc_wanted;  /* history is to be deleted */
     bool manifest_differs;    /* the keeper has changed it, and it is not stored yet */

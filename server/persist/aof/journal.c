@@ -338,6 +338,32 @@ static bool is_gathering(const struct journal *j) {
            j->open_units < j->gather_units && io_now_us(j->io) < j->gather_until_us;
 }
 
+/* --- batches ---
+ *
+ * A write costs two wake-ups, a worker's and then the loop's. So while nothing waits for the file, groups are
+ * BATCH_US apart. The first turn after that time takes the group along. The timer comes later, because it
+ * is a wake-up too, and is needed only when the records stop. */
+
+#define BATCH_US    10000
+#define BATCH_BYTES (32 << 10) /* beside these, the wake-ups cost little */
+#define AWAITED_US  100000     /* so long after a wait, the next one is expected */
+
+static bool is_batching(const struct journal *j) {
+    if (!j->may_batch || syncs_each_group(j) || j->rotation != JOURNAL_STAYS) return false;
+    int64_t now_us = io_now_us(j->io);
+    return j->open.len < BATCH_BYTES && now_us < j->took_off_us + BATCH_US &&
+           now_us >= j->awaited_us + AWAITED_US;
+}
+
+/* The timer brings another turn, if the journal has had its part of this one. */
+void journal_note_wait(struct journal *j) {
+    if (!j->may_batch) return;
+    j->awaited_us = io_now_us(j->io);
+    if (j->state == JOURNAL_IDLE && io_timer_is_set(&j->timer)) io_timer_set(j->io, &j->timer, j->awaited_us);
+}
+
+/* --- taking off and landing --- */
+
 /* What earlier turns left open does not wait for the end of this one, which may have hundreds of requests to
  * run first. (Callbacks come between units.) */
 static void fly_on(struct journal *j) {
@@ -438,7 +464,7 @@ static void on_written(struct io_file_op *op) {
 
 static void on_timer(struct io_timer *timer) {
     struct journal *j = LIST_OWNER(timer, struct journal, timer);
-    /* Otherwise the wait for company is over: the end of this turn sees to it. */
+    /* Otherwise a batch, or the wait for company, is over: the end of this turn sees to it. */
     if (j->state == JOURNAL_WAITING || j->state == JOURNAL_DELAYED) take_off(j);
 }
 
@@ -465,8 +491,9 @@ void journal_turn(struct journal *j) {
     if (j->returning && j->back_units >= j->flight_units) note_return(j);
     if (likely(!wants_flight(j))) return;
     must(!j->in_exec);
-    if (is_gathering(j)) {
-        if (!io_timer_is_set(&j->timer)) io_timer_set(j->io, &j->timer, j->gather_until_us);
+    if (is_gathering(j) || is_batching(j)) {
+        int64_t latest_us = is_gathering(j) ? j->gather_until_us : j->took_off_us + 2 * BATCH_US;
+        if (!io_timer_is_set(&j->timer)) io_timer_set(j->io, &j->timer, latest_us);
         return;
     }
     io_timer_cancel(j->io, &j->timer);
@@ -497,6 +524,7 @@ void journal_turn(struct journal *j) {
 void journal_ask_sync(struct journal *j, uint64_t position) {
     if (position <= j->asked) return;
     j->asked = position;
+    journal_note_wait(j);
     if (j->open.len == 0) sync_rest(j);
 }
 

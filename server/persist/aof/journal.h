@@ -78,6 +78,9 @@ struct journal {
     int64_t took_off_us, landed_us, gather_until_us;
     double flight_us, return_us; /* means: of a flight; until as many came as had landed */
 
+    bool may_batch;     /* set by the owner: what is appended needs no reply (journal.c, "batches") */
+    int64_t awaited_us; /* of the latest journal_note_wait */
+
     bool seal_wanted; /* journal_seal_with was refused: the next group waits for the beginning of a turn */
 
     bool marked; /* since then no group has landed: */
@@ -120,6 +123,8 @@ bool journal_seal_with(struct journal *j, struct slice comment, struct aof_group
 void journal_trim(struct journal *j);
 /* Of its buffers, used or not. */
 size_t journal_memory(const struct journal *j);
+/* Something waits for what was appended to be written, so that must not stay in a batch. */
+void journal_note_wait(struct journal *j);
 /* Somebody waits for all up to there to be synced. */
 void journal_ask_sync(struct journal *j, uint64_t position);
 /* Asks for the last group of this file: `sealed`, then `rotated`. */

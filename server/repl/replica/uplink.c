@@ -32,6 +32,7 @@
 
 void uplink_set_state(struct uplink *u, enum uplink_state state) {
     u->state = state;
+    u->parts.aof->has_uplink = state == UPLINK_UP;
     u->began_us = u->heard_us = io_now_us(u->parts.io);
     if (state != UPLINK_UP) return;
     u->sync_overflowed = u->catch_up_failed = u->lacks_snapshot = false;
@@ -290,6 +291,7 @@ static void apply_stream(struct uplink *u, int64_t budget_us) {
     if (a->ack_wanted) {
         u->asked_us = io_now_us(u->parts.io);
         uplink_send_ack(u);
+        journal_note_wait(&u->parts.aof->journal);
     }
     a->ack_wanted = false;
     if (unlikely(u->far.has_mark)) uplink_pass_mark(u);
