@@ -36,6 +36,9 @@ static void survey_command(void *survey, const struct command_words *command, si
     if (command->spec->route_kind == ROUTE_KIND_CHANNEL) {
         s->publishes = true;
         survey_key(s, command->spec, command->argv[1]);
+    } else if (command->spec->route_kind == ROUTE_KIND_SUBSCRIPTION) {
+        for (int i = 1; i < command->argc; i++)
+            s->is_awaited |= wait_for_keys_match(s->client->thread, command->argv[i]);
     } else {
         walk_keys(command, survey_key, s);
     }

@@ -59,6 +59,8 @@ WAYS = {
     "wait": "WAIT 0 1",
     "lastsave": "LASTSAVE",
     "subscribe": "SSUBSCRIBE {a}",
+    "subscribe-channel": "SUBSCRIBE {a}",
+    "subscribe-pattern": "PSUBSCRIBE {a}*",
     "kill": "SCRIPT KILL",
     "echo": "ECHO text",
     "monitor": "MONITOR",
@@ -68,7 +70,7 @@ BLOCKING = {"blpop", "blpop-across", "xread-block", "xread-block-across"}
 WRITING = {"write", "script", "script-across", "mset", "msetex", "multi", "multi-across"}  # they create `a`
 LOCAL = {"echo", "monitor", "refused"}
 NEVER_WAITING = {"lastsave", "kill", "wait"}  # an operator's commands; and no successor can confirm a former primary's writes
-SUBSCRIBING = {"subscribe"}  # it has no error, so its client is closed instead
+SUBSCRIBING = {"subscribe", "subscribe-channel", "subscribe-pattern"}  # they have no error, so their client is closed instead
 RULED = [way for way in WAYS if way not in LOCAL | NEVER_WAITING]
 TIMED = [way for way in RULED if way not in BLOCKING | SUBSCRIBING]
 KEYED = [way for way in TIMED if "{a}" in WAYS[way]]
@@ -211,8 +213,9 @@ def stay_down(sandbox, shards, is_silent):
         scene.send_all()
         if shards == 3 and (moment or not is_silent):  # a try would wait for a silent shard that has got it
             scene.send_workers(queues.pop())
-        for way in KEYED:
+        for way in *KEYED, *SUBSCRIBING:
             scene.send("awaited", way, "rq")
+        for way in KEYED:
             scene.send("worker", way, "rq", 1).send("GET", scene.key("rq", "a"))
         shared = [scene.send("shared", way, "page", 1) for way in KEYED]
         shared += [scene.send(kind, way, "rq", 1, old[kind].pop()) for kind in PASTS for way in KEYED]
@@ -371,8 +374,16 @@ def test_some_commands_never_wait(scene, way):
         assert seen.errors() and seen.ended - seen.sent < SLACK_S, seen
 
 
+@table(LASTING, SUBSCRIBING)
+def test_a_subscription_to_an_awaited_channel_has_no_limit(scene, way):
+    assert_served(scene.seen["awaited", way], way)
+
+
 @table(["crash"], SUBSCRIBING)
-def test_a_client_that_cannot_subscribe_is_closed(scene, way):
+def test_a_client_that_cannot_subscribe_is_closed(scene, shards, way):
+    if shards == 3 and way != "subscribe":  # another shard orders the messages
+        assert_served(scene.seen["plain", way], way)
+        return
     for seen in scene.seen["plain", way]:
         assert not seen.replies and seen.ended < scene.mended, seen
 

@@ -17,6 +17,7 @@
 #include "proxy/features/pubsub/subscriber_counts.h"
 #include "proxy/features/pubsub/subscriptions_int.h"
 #include "proxy/features/tracking/tracking.h"
+#include "proxy/ordering/outage.h"
 
 #define LATE_TICKS 20
 
@@ -37,7 +38,7 @@ struct command {
     struct request *whole; /* NULL: it is settled */
     uint64_t number, barrier;
     uint64_t arrivals; /* merge.arrivals when it passed its barrier; UINT64_MAX: it has not */
-    int64_t since_us;  /* from when a shard that cannot be reached counts against request-timeout */
+    struct outage_wait wait;
     bool joins, resets;
     struct buf memberships; /* pointers to those that it begins, or ends and then owns */
     struct buf early;       /* messages that follow its reply */
@@ -217,7 +218,9 @@ static bool answers_soon(const struct downlink *d) {
 
 enum progress { PASSED, WAITING, UNREACHABLE };
 
-static enum progress check_barrier(struct subscriptions *s, struct command *command) {
+/* Sets *down if it returns UNREACHABLE because of that shard. */
+static enum progress check_barrier(struct subscriptions *s, struct command *command,
+                                   const struct upstream **down) {
     enum progress progress = PASSED;
     TOPOLOGY_FOR(shard, s->servers->map) {
         const struct upstream *u = servers_upstream(s->servers, shard);
@@ -226,13 +229,27 @@ static enum progress check_barrier(struct subscriptions *s, struct command *comm
         if (has_passed && d->is_established) continue;
         bool is_needed = needs_shard(s, command, shard);
         if (is_unreachable(u)) {
-            if (is_needed) command->since_us = upstream_wait_start_us(u, command->since_us);
-            if (is_needed && !go_without_shard(s, command, shard)) return UNREACHABLE;
-        } else if (is_needed || (!has_passed && answers_soon(d))) {
-            progress = WAITING;
+            if (!is_needed || go_without_shard(s, command, shard)) continue;
+            *down = u;
+            return UNREACHABLE;
         }
+        if (is_needed || (!has_passed && answers_soon(d))) progress = WAITING;
     }
     return progress == PASSED && is_refused(command) ? UNREACHABLE : progress;
+}
+
+/* These commands have no error reply, so one that fails closes its client. */
+static void wait_for_shard(struct thread *t, struct outage_wait *wait) {
+    struct command *command = LIST_OWNER(wait, struct command, wait);
+    struct subscriptions *s = command->subscriber->client->clients->subscriptions;
+    const struct upstream *down = NULL;
+    const struct membership *m;
+    struct buf text = {0};
+    if (check_barrier(s, command, &down) != UNREACHABLE) return;
+    for (size_t i = 0; (m = membership_at(command, i)) != NULL; i++)
+        backend_append_words(&text, (struct slice[]){SLICE("SUBSCRIBE"), name_of(m->channel)}, 2);
+    if (!outage_repeats(t, wait, buf_slice(&text), down)) disconnect(s, command->subscriber);
+    buf_deinit(&text);
 }
 
 /* Messages that arrived before the PONGs may still wait for their order. */
@@ -258,6 +275,7 @@ static void answer(struct subscriptions *s, struct command *command) {
     for (size_t i = 0; (m = membership_at(command, i)) != NULL; i++)
         m->has_begun = true;
     list_remove(&command->unsettled);
+    list_remove(&command->wait.retry.link);
     command->whole = NULL;
     subscriber_counts_publish(s->clients->subscriber_counts, on_counted, whole);
 }
@@ -267,10 +285,10 @@ void subscribers_settle(struct subscriptions *s) {
     list_init(&ready);
     s->awaits_merge = false;
     LIST_EACH(struct command, command, &s->unsettled, unsettled) {
-        enum progress progress = check_barrier(s, command);
-        int64_t timeout_us = (int64_t)s->thread->conf->request_timeout_ms * 1000;
-        if (progress == UNREACHABLE && io_now_us(s->thread->io) > command->since_us + timeout_us)
-            disconnect(s, command->subscriber);
+        const struct upstream *down;
+        enum progress progress = check_barrier(s, command, &down);
+        if (progress == UNREACHABLE && !list_linked(&command->wait.retry.link))
+            wait_for_shard(s->thread, &command->wait);
         if (progress != PASSED || list_linked(&command->subscriber->closing) ||
             (!command->joins && has_earlier_messages(s, command)))
             continue;
@@ -365,6 +383,7 @@ static struct command *command_new(struct subscriber *subscriber, bool joins) {
     *command = (struct command){
         .subscriber = subscriber, .number = ++subscriber->asked, .arrivals = UINT64_MAX, .joins = joins};
     list_init(&command->unsettled);
+    list_init(&command->wait.retry.link);
     list_append(&subscriber->commands, &command->link);
     return command;
 }
@@ -377,6 +396,7 @@ static void command_free(struct subscriptions *s, struct command *command) {
     command->subscriber->client->early_bytes -= command->early.len;
     list_remove(&command->link);
     list_remove(&command->unsettled);
+    list_remove(&command->wait.retry.link);
     buf_deinit(&command->memberships);
     buf_deinit(&command->early);
     mem_free_sized(command, sizeof(*command));
@@ -464,9 +484,10 @@ static void write_reply(struct resp_writer *w, const struct subscriber *subscrib
 
 static void await_barrier(struct subscriptions *s, struct command *command) {
     command->barrier = ++s->barrier;
-    command->since_us = io_now_us(s->thread->io);
+    command->wait = outage_wait_of(command->whole, wait_for_shard);
+    list_init(&command->wait.retry.link);
     list_append(&s->unsettled, &command->unsettled);
-    io_timer_set(s->thread->io, &s->turn_end, command->since_us);
+    io_timer_set(s->thread->io, &s->turn_end, io_now_us(s->thread->io));
 }
 
 static void queue_reply(struct subscriptions *s, struct command *command, const struct command_spec *spec,
