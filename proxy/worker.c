@@ -26,6 +26,7 @@
 #include "proxy/features/transactions/transaction.h"
 #include "proxy/handover.h"
 #include "proxy/ordering/detour.h"
+#include "proxy/ordering/first_map.h"
 #include "proxy/ordering/fresh_reads.h"
 #include "proxy/ordering/old_receipts.h"
 #include "proxy/ordering/overdue.h"
@@ -69,6 +70,7 @@ static void on_cron(struct io_timer *timer) {
     copies_tend(&w->commands);
     repair_tend(w->repair);
     clients_tend(&w->clients, now_us);
+    first_map_tend(&w->clients, now_us);
     abandoned_tend(&w->clients, now_us);
     subscriptions_tend(w->clients.subscriptions);
     wait_queues_tend(w->clients.wait_queues, now_us);

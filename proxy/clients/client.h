@@ -69,6 +69,7 @@ enum client_wait {
     /* From here on, a client that closes loses its input, as in Redis. */
     WAIT_CLIENT_PAUSE,
     WAIT_USERS,   /* for the first user table */
+    WAIT_MAP,     /* ordering/first_map.h */
     WAIT_DRAINED, /* for good (drain.h) */
 };
 
@@ -153,6 +154,7 @@ struct clients {
     struct io_timer pause_end;
     int64_t paused_until_us; /* end of CLIENT PAUSE; 0: not paused */
     bool pauses_all;         /* the pause covers all commands, not only writes */
+    bool awaits_first_map;   /* a client may have WAIT_MAP */
     struct link orphans;     /* requeue.c: blocked connections whose clients have left */
     size_t requeue_count;    /* requeue.c: its pushes, and waiters whose clients left during a try */
     struct map *probes;      /* probe.c: slots whose owner is being looked for */
@@ -229,6 +231,9 @@ struct client {
     int64_t unread_us;             /* since when its output is over the soft limit; 0: it is not */
     const struct command_spec *last_command;
     struct client_outage outage;
+    struct {
+        int64_t since_us, until_us;
+    } first_map;      /* ordering/first_map.h */
     bool is_admitted; /* its last command has passed the proxy's checks, and was not queued */
     struct {
         bool takes_mark, snapshot_only, functions_only;

@@ -11,7 +11,8 @@ const char *const waits_names[WAITS_REASONS] = {
     [OF_INPUT(WAIT_ORDER)] = "order",         [OF_INPUT(WAIT_OVERDUE)] = "overdue",
     [OF_INPUT(WAIT_ABANDONED)] = "abandoned", [OF_INPUT(WAIT_REPAIR)] = "repair",
     [OF_INPUT(WAIT_REGIONAL)] = "regional",   [OF_INPUT(WAIT_CLIENT_PAUSE)] = "pause",
-    [OF_INPUT(WAIT_USERS)] = "users",         [OF_INPUT(WAIT_DRAINED)] = "drain",
+    [OF_INPUT(WAIT_USERS)] = "users",         [OF_INPUT(WAIT_MAP)] = "map",
+    [OF_INPUT(WAIT_DRAINED)] = "drain",
 };
 
 /* The command that asks must not count itself. */

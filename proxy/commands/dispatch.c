@@ -55,6 +55,7 @@
 #include "proxy/features/transactions/batch.h"
 #include "proxy/features/transactions/transaction.h"
 #include "proxy/ordering/detour.h"
+#include "proxy/ordering/first_map.h"
 #include "proxy/ordering/fresh_reads.h"
 #include "proxy/ordering/overdue.h"
 #include "proxy/ordering/probe.h"
@@ -927,6 +928,21 @@ static struct slice *resolve_fieldset(struct way *way) {
     return argv;
 }
 
+/* Returns true if the command has been answered, or has set c->wait. */
+static __attribute__((noinline)) bool awaits_first_map(const struct way *way) {
+    struct client *c = way->client;
+    enum first_map_verdict verdict =
+        first_map_judge(c, &(struct command_words){way->spec, way->argv, way->argc, c->db}, way->text);
+    if (verdict == FIRST_MAP_WAITS) {
+        c->thread->stats.commands--; /* it comes again */
+        c->wait = WAIT_MAP;
+    } else if (verdict == FIRST_MAP_TIMES_OUT) {
+        resp_null_array(client_reply_begin(c));
+        client_reply_end(c);
+    }
+    return verdict != FIRST_MAP_RUNS;
+}
+
 /* A browser that was tricked into sending commands sends these first. */
 static bool looks_like_http(struct slice name) {
     return (name.len == 4 && slice_is(name, "post")) || (name.len == 5 && slice_is(name, "host:"));
@@ -973,6 +989,7 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
         if (c->regional) regional_end_wait(c);
         return true;
     }
+    if (unlikely(c->servers->map->shard_count == 0) && awaits_first_map(&way)) return !c->wait;
     c->is_admitted = !is_queued(&way);
     enum regional_verdict regional = REGIONAL_UNRELATED;
     if (unlikely(c->clients->regional_is_on) && c->is_admitted)

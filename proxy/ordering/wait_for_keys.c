@@ -86,6 +86,14 @@ bool wait_for_keys_insists(const struct client *c, struct slice text, const stru
     return s.is_awaited && (s.publishes || c->outage.is_worker || c->created_us >= u->down_since_us);
 }
 
+bool wait_for_keys_names(const struct client *c, const struct command_words *command) {
+    struct survey s = {c, .is_awaited = wait_for_keys_match(c->thread, SLICE(""))};
+    survey_command(&s, command, 0);
+    for (int i = 1; command->spec->route_kind == ROUTE_KIND_SUBSCRIPTION && i < command->argc; i++)
+        s.is_awaited |= wait_for_keys_match(c->thread, command->argv[i]);
+    return s.is_awaited;
+}
+
 /* --- bystanders --- */
 
 void wait_for_keys_note_command(struct client *c, const struct command_words *command) {

@@ -19,6 +19,7 @@
  * or channel. */
 bool wait_for_keys_match(const struct thread *t, struct slice name);
 bool wait_for_keys_in(const struct client *c, struct slice text);
+bool wait_for_keys_names(const struct client *c, const struct command_words *command); /* one command */
 
 /* Call it for each command of these categories, after it has been routed or queued in a MULTI. */
 #define WAIT_FOR_KEYS_TAKERS (ACL_LIST | ACL_SORTEDSET | ACL_STREAM | ACL_SCRIPTING)
