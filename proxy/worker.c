@@ -15,6 +15,7 @@
 #include "proxy/commands/fanout/copies.h"
 #include "proxy/commands/local/client_command.h"
 #include "proxy/commands/local/config.h"
+#include "proxy/commands/local/shared_options.h"
 #include "proxy/drain.h"
 #include "proxy/features/blocking/departure.h"
 #include "proxy/features/blocking/requeue.h"
@@ -196,6 +197,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     w->servers.traffic.names_request = old_receipts_name;
     w->servers.traffic.unblocks = departure_on_reply;
     if (index == 0) {
+        w->servers.on_record = shared_options_follow;
         publisher_create(&w->servers);
         sentinels_create(&w->servers);
         w->function_sync = function_sync_create(&w->servers);

@@ -14,11 +14,14 @@
 #include "ctl/deployment/subprocess.h"
 #include <errno.h>
 #include <signal.h>
+#include <stdio.h>
 #include <unistd.h>
 
 #define REACH_MS  1000
 #define RELOAD_MS 2000
 #define START_MS  20000
+
+#define SHARED_NAME "shared.conf" /* the proxy writes it (proxy/commands/local/shared_options.h) */
 
 /* --- the configuration --- */
 
@@ -37,7 +40,6 @@ bool local_proxy_render(struct ctl *c, struct buf *out) {
     char output[SUBPROCESS_OUTPUT_MAX];
     render_options(&a->deployment, &(struct layout){0}, &(struct layout_process){.kind = PROCESS_PROXY}, 0,
                    &options);
-    buf_append_str(out, "# 'torc-ctl attach' replaces this file. Its option --config adds lines.\n");
     for (unsigned i = 0; i < options.count; i++)
         render_line(&options.all[i], out);
     deployment_options_deinit(&options);
@@ -63,6 +65,24 @@ bool local_proxy_has_free_address(struct ctl *c) {
             c, "another process listens on %s. Stop it, or choose another address with --port or --socket",
             at.text);
     return error != EADDRNOTAVAIL || ctl_error(c, "%s is no address of this machine", host);
+}
+
+/* The deployment's options come first, so that this machine's lines override them. */
+static bool store_configuration(struct attachment *a, struct slice own_lines) {
+    struct machine *m = &a->machine;
+    struct buf text = {0};
+    char path[sizeof(a->proxy.folder) + sizeof(SHARED_NAME)], include[] = "include",
+                                                              option[] = "sentinels-options";
+    snprintf(path, sizeof(path), "%s/" SHARED_NAME, a->proxy.folder);
+    buf_append_str(&text, "# 'torc-ctl attach' replaces this file. Its option --config adds lines.\n");
+    render_line(&(struct deployment_option){.name = include, .value = path}, &text);
+    render_line(&(struct deployment_option){.name = option, .value = path}, &text);
+    buf_append_slice(&text, own_lines);
+    bool ok = machine_make_folder(m, a->proxy.folder) &&
+              (access(path, F_OK) == 0 || machine_write(m, a->proxy.folder, SHARED_NAME, SLICE(""))) &&
+              machine_write(m, a->proxy.folder, MACHINE_CONF_NAME, buf_slice(&text));
+    buf_deinit(&text);
+    return ok;
 }
 
 /* --- the process --- */
@@ -143,12 +163,17 @@ bool local_proxy_run(struct ctl *c, struct slice configuration) {
     struct ctl_link link;
     if (access(a->proxy.folder, F_OK) != 0 && !machine_stop_process(m, &a->proxy)) return false;
     bool was_running = m->runner->is_running(m, &a->proxy);
-    if (!machine_make_folder(m, a->proxy.folder) ||
-        !machine_write(m, a->proxy.folder, MACHINE_CONF_NAME, configuration) ||
-        !m->runner->start(m, &a->proxy))
-        return false;
+    if (!store_configuration(a, configuration) || !m->runner->start(m, &a->proxy)) return false;
     init_link(c, &link);
     bool ok = was_running ? refresh(c, &link) : await_new_process(c, &link, "started");
+    ctl_link_deinit(&link);
+    return ok;
+}
+
+bool local_proxy_settle(struct ctl *c) {
+    struct ctl_link link;
+    init_link(c, &link);
+    bool ok = await_new_process(c, &link, "taken the deployment's options");
     ctl_link_deinit(&link);
     return ok;
 }

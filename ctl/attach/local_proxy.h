@@ -12,6 +12,8 @@ bool local_proxy_render(struct ctl *c, struct buf *out);
 bool local_proxy_has_free_address(struct ctl *c);
 /* Stores the configuration, and returns once a process of the installed release listens with it. */
 bool local_proxy_run(struct ctl *c, struct slice configuration);
+/* Call it once the proxy serves. It waits for a restart that the deployment's options have caused. */
+bool local_proxy_settle(struct ctl *c);
 /* Adds a finding unless it serves all shards of the record. */
 void local_proxy_check(struct ctl *c, const struct record *r, struct findings *out);
 

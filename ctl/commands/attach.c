@@ -4,11 +4,13 @@
  * no reason, because machines are also added during an outage. */
 #include "common/base/num.h"
 #include "common/io/io_stream.h"
+#include "common/record/shared_proxy_options.h"
 #include "ctl/attach/contact.h"
 #include "ctl/attach/local_proxy.h"
 #include "ctl/commands/commands.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/children.h"
+#include "ctl/deployment/history.h"
 #include "ctl/deployment/ownership.h"
 #include "ctl/deployment/units.h"
 #include <stdio.h>
@@ -164,6 +166,43 @@ static int report_waiting(struct ctl *c, const char *reason) {
     return 0;
 }
 
+static bool lacks_shared_options(const struct history *h) {
+    for (size_t i = 0; h->proxy_options.len == 0 && i < h->options.count; i++) {
+        struct slice name = text_slice(&h->options.items[i]);
+        if (h->options.items[i].tag == PROCESS_PROXY ? shared_proxy_options_have(name)
+                                                     : slice_is(name, "databases"))
+            return true;
+    }
+    return false;
+}
+
+static bool accepts_own_password(const struct history *h, const struct deployment *d) {
+    const struct texts *own = &d->passwords[PROCESS_PROXY];
+    char digest[APPLIED_DIGEST_LEN + 1];
+    for (size_t i = 0; h->accepted.count && i < own->count; i++) {
+        applied_digest(text_slice(&own->items[i]), slice_of(h->salt), digest);
+        if (texts_find(&h->accepted, slice_of(digest))) return true;
+    }
+    return h->accepted.count == 0;
+}
+
+/* Names what clients would find different at the deployment's own proxies. */
+static void warn_of_differences(struct ctl *c, const struct record *r) {
+    const struct attachment *a = c->attachment;
+    struct history h = {0};
+    history_read(&h, r);
+    if (lacks_shared_options(&h))
+        ctl_say(c, "Warning: this proxy does not know the deployment's proxy options yet. Run 'torc-ctl "
+                   "apply' once on a Torc machine.\n");
+    if (!a->settings[ATTACHMENT_PROXY_PASSWORD_FILE] && !accepts_own_password(&h, &a->deployment))
+        ctl_say(c, "Warning: the deployment's proxies give applications another password. Name it with "
+                   "--proxy-password-file.\n");
+    if (r->sentinels[0].site[0] && !a->settings[ATTACHMENT_SITE])
+        ctl_say(c,
+                "Warning: the deployment has sites, and this proxy is in none. Name its site with --site.\n");
+    history_deinit(&h);
+}
+
 static int report(struct ctl *c, const struct record *r, struct buf *silence) {
     struct findings found = {0};
     struct buf text = {0};
@@ -182,7 +221,9 @@ static int report(struct ctl *c, const struct record *r, struct buf *silence) {
         buf_printf(&text,
                    "The deployment does not answer, so the password and the addresses are untested (%s).",
                    buf_cstr(silence));
-    int code = is_ready ? ctl_done(c, buf_cstr(&text)) : report_waiting(c, buf_cstr(&text));
+    int code = !is_ready               ? report_waiting(c, buf_cstr(&text))
+               : local_proxy_settle(c) ? ctl_done(c, buf_cstr(&text))
+                                       : ctl_fail("attach", c->error);
     findings_deinit(&found);
     buf_deinit(&text);
     return code;
@@ -204,6 +245,7 @@ static int attach(struct ctl *c, const struct arguments *given) {
     struct view v = {0};
     struct buf silence = {0}, configuration = {0};
     bool ok = prepare(c, given) && contact_try(c, &v, &silence) && local_proxy_render(c, &configuration);
+    if (ok) warn_of_differences(c, &v.record);
     if (ok && !c->dry_run)
         ok = provide_parent(c, given) && machine_prepare(&c->attachment->machine) &&
              attachment_store(c->attachment) && local_proxy_run(c, buf_slice(&configuration));

@@ -4,9 +4,11 @@
 #include "common/base/crc.h"
 #include "common/base/panic.h"
 #include "common/metrics/info_text.h"
+#include "common/record/shared_proxy_options.h"
 #include "common/record/words.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/digests.h"
+#include "ctl/deployment/render.h"
 #include <openssl/rand.h>
 #include <stdio.h>
 
@@ -123,6 +125,7 @@ static void parse(struct history *h, struct slice rest) {
         if (slice_is(word, "replicas")) h->redundancy.replicas = (unsigned)info_text_number(next_word(&rest));
         if (slice_is(word, "sentinels"))
             h->redundancy.sentinels = (unsigned)info_text_number(next_word(&rest));
+        if (slice_is(word, SHARED_PROXY_OPTIONS_FIELD)) buf_append_slice(&h->proxy_options, next_word(&rest));
         h->is_unfinished |= slice_is(word, "unfinished");
         h->moves |= slice_is(word, "moves");
         h->has_aof_default |= slice_is(word, "aof-default");
@@ -143,6 +146,7 @@ void history_recall(struct history *h, struct io *io, const char *folder) {
 
 void history_deinit(struct history *h) {
     buf_deinit(&h->text);
+    buf_deinit(&h->proxy_options);
     texts_clear(&h->files);
     texts_clear(&h->passwords);
     texts_clear(&h->accepted);
@@ -278,6 +282,14 @@ static void add_passwords(struct history *h, const struct deployment *d, bool re
         make_latest(&h->accepted, proxy_digest(d, h->salt, i).text);
 }
 
+static void set_proxy_options(struct history *h, const struct deployment *d) {
+    struct buf lines = {0};
+    render_shared_proxy_options(d, &lines);
+    buf_clear(&h->proxy_options);
+    shared_proxy_options_encode(buf_slice(&lines), &h->proxy_options);
+    buf_deinit(&lines);
+}
+
 /* Takes `h`, whose text is the one to replace. */
 static enum history_result store(struct ctl *c, struct history *h) {
     struct buf text = {0};
@@ -295,6 +307,13 @@ static enum history_result store(struct ctl *c, struct history *h) {
     if (h->is_unfinished) buf_append_str(&text, " unfinished");
     if (h->moves) buf_append_str(&text, " moves");
     if (h->has_aof_default) buf_append_str(&text, " aof-default");
+    if (text.len + sizeof(" " SHARED_PROXY_OPTIONS_FIELD) + h->proxy_options.len > APPLIED_TEXT_MAX)
+        ctl_say(
+            c,
+            "Warning: local proxies keep their former options, because 'proxy-options' is too long for the "
+            "record. Shorten it, or give them the lines with 'torc-ctl attach --config FILE'.\n");
+    else if (h->proxy_options.len)
+        buf_printf(&text, " " SHARED_PROXY_OPTIONS_FIELD " %s", buf_cstr(&h->proxy_options));
     const struct buf *reply =
         ctl_command(&c->link, "SENTINEL", "APPLIED", buf_cstr(&h->text), buf_cstr(&text), NULL);
     buf_deinit(&text);
@@ -318,6 +337,7 @@ enum history_result history_store(struct ctl *c, const struct history *h, const 
     add_passwords(&next, d, is_applied);
     if (is_applied) texts_clear(&next.options);
     add_options(&next.options, d);
+    if (is_applied) set_proxy_options(&next, d);
     if (users) add_users(&next, users, is_applied);
     next.redundancy = (struct redundancy){d->replicas, d->sentinels};
     next.is_unfinished = !is_applied;

@@ -2,7 +2,7 @@
  *
  *      salt <hex> files <digest>,… passwords <digest>,… [accepted <digest>,…] [revoked <digest>,…]
  *      [users <checksum>,…] [replicas <number> sentinels <number>]
- *      options server:maxmemory,… [unfinished] [moves] [aof-default]
+ *      options server:maxmemory,… [unfinished] [moves] [aof-default] [proxy-options <hex>]
  *
  * The digests are in the order of their use, and tell an older copy of the file or of a password file from a
  * new one. The record is no secret, and options can hold passwords too, so all digests are salted and slow.
@@ -24,6 +24,7 @@ struct history {
     struct texts files, passwords, accepted, revoked, users;
     struct texts options;         /* the tag is the enum process_kind */
     struct redundancy redundancy; /* what the latest file asks for */
+    struct buf proxy_options;     /* the value of that field (common/record/shared_proxy_options.h) */
     bool is_unfinished, moves;
     bool has_aof_default; /* see aof_default.h; history_store never clears it */
 };

@@ -5,6 +5,7 @@
 #include "common/conf/conf_words.h"
 #include "common/io/io_stream.h"
 #include "common/memory/resource.h"
+#include "common/record/shared_proxy_options.h"
 #include "ctl/deployment/includes.h"
 #include "ctl/deployment/label.h"
 #include "ctl/deployment/sizes.h"
@@ -257,6 +258,19 @@ void render_line(const struct deployment_option *option, struct buf *out) {
     else
         conf_word_append(out, slice_of(option->value));
     buf_append_char(out, '\n');
+}
+
+void render_shared_proxy_options(const struct deployment *d, struct buf *out) {
+    struct deployment_options all = {0};
+    struct buf folder = {0};
+    const struct rendering r = {d, d->machines, &(struct layout_process){.kind = PROCESS_PROXY}, &all};
+    add_options_of_servers(&r);
+    buf_printf(&folder, "%s/proxy", r.machine->folder);
+    includes_expand(d, PROCESS_PROXY, buf_cstr(&folder), &all);
+    for (unsigned i = 0; i < all.count; i++)
+        if (shared_proxy_options_have(slice_of(all.all[i].name))) render_line(&all.all[i], out);
+    deployment_options_deinit(&all);
+    buf_deinit(&folder);
 }
 
 void render_text(const struct deployment_options *options, struct buf *out) {

@@ -21,6 +21,9 @@ void render_options(const struct deployment *d, const struct layout *l, const st
 void render_text(const struct deployment_options *options, struct buf *out);
 /* The same, for only the line of one option. */
 void render_line(const struct deployment_option *option, struct buf *out);
+/* Appends the lines that local proxies share with those of the file (common/record/shared_proxy_options.h).
+ */
+void render_shared_proxy_options(const struct deployment *d, struct buf *out);
 /* The word after `name` in the last line that begins with it, or "". `out` holds it. */
 const char *render_read_value(const struct buf *text, const char *name, struct buf *out);
 

@@ -249,6 +249,7 @@ static const struct conf_option table[] = {
     CONF_OPT_STRING("sentinels", FIELD, sentinels, NULL, .validate = sentinels_ok),
     CONF_OPT_STRING("sentinels-map", FIELD, sentinels_map, "torc-proxy.map",
                     .flags = CONF_IMMUTABLE | CONF_KEEP_EMPTY),
+    CONF_OPT_STRING("sentinels-options", FIELD, sentinels_options, NULL, IMMUTABLE),
     CONF_OPT_STRING("sentinel-user", FIELD, sentinel_user, NULL),
     CONF_OPT_STRING("sentinel-password", FIELD, sentinel_password, NULL, .flags = CONF_SENSITIVE),
     CONF_OPT_BOOL("shared-memory", FIELD, shared_memory, "yes", IMMUTABLE),

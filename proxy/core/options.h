@@ -71,8 +71,9 @@ struct proxy_options {
     bool shared_memory;                  /* with servers of this machine */
     char *sentinels;                     /* "host:port,host:port"; NULL: none */
     char *sentinel_user, *sentinel_password;
-    char *sentinels_map; /* file with what they told last; "": none */
-    int io_engine;       /* enum io_engine */
+    char *sentinels_map;     /* file with what they told last; "": none */
+    char *sentinels_options; /* commands/local/shared_options.h; NULL: none */
+    int io_engine;           /* enum io_engine */
     struct supervisor supervisor;
     int loglevel;
     struct log_style log_style;

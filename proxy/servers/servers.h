@@ -24,6 +24,8 @@ struct map_listener {
     void (*changed)(struct map_listener *l, const struct topology *old, const struct topology *now);
 };
 
+struct record;
+
 struct servers {
     struct thread *thread;
     const struct topology *map; /* refcounted; only ever replaced by a map with a higher epoch */
@@ -49,6 +51,8 @@ struct servers {
     bool has_slots[TOPOLOGY_SHARDS_MAX], knows_has_slots; /* the cache of servers_has_slots */
     struct publisher *publisher;                          /* first thread only */
     struct sentinels *sentinels;                          /* first thread only */
+    /* Optional. Gets each record of the sentinels before its map is proposed. */
+    void (*on_record)(struct servers *s, const struct record *r);
 };
 
 void servers_init(struct servers *s, struct thread *t);

@@ -1,6 +1,8 @@
 """`torc-ctl attach` gives an application's machine its own proxy, and keeps it through its whole life."""
+import pathlib
 import socket
 import stat
+import time
 
 import pytest
 import redis
@@ -149,3 +151,119 @@ def test_change_of_the_password_closes_no_client(sandbox):
     local.ctl("attach")
     with pytest.raises((redis.AuthenticationError, redis.ResponseError)):
         local.client(password=old).ping()
+
+
+def test_clients_wait_for_a_deployment_that_is_down(sandbox):
+    """The machine is new, so it has neither a map nor the deployment's options."""
+    d, local = start(sandbox, options={"databases": 32}, proxy_options={"spread-publish": "yes"})
+    d.down()
+    output = local.start()
+    assert "is not ready. The deployment does not answer" in output and "Ready." not in output
+    assert "no sentinel answers" in local.ctl("check", status=1)
+    worker, producer, subscriber, leaver, plain = (Session(local) for _ in range(5))
+    worker.connection.send_command("BLPOP", "jobs", 0)
+    producer.connection.send_packed_command(producer.connection.pack_commands([["MULTI"], ["RPUSH", "rq:queue", "job"], ["EXEC"]]))
+    subscriber.connection.send_command("SUBSCRIBE", "socket.io#/#")
+    leaver.connection.send_command("RPUSH", "rq:queue", "dropped")
+    assert plain("BLPOP", "jobs", 0.2) is None
+    assert local.client().execute_command("CLIENT", "LIST", "ID", leaver.id).count(b"wait=map") == 1
+    leaver.connection.disconnect()
+    began = time.monotonic()
+    errors = local.client().pipeline(transaction=False).get("a").set("b", 1).mget("c", "d").execute(raise_on_error=False)
+    assert all(isinstance(error, redis.RedisError) for error in errors) and 4.9 < time.monotonic() - began < 9.9
+
+    plain.connection.send_command("SET", "key", "value")
+    d.up()
+    assert plain.connection.read_response() == b"OK"
+    assert [producer.connection.read_response() for _ in range(3)] == [b"OK", b"QUEUED", [1]]
+    assert subscriber.connection.read_response()[0] == b"subscribe"
+    assert d[0].client().publish("socket.io#/#", "hello") == 1 and subscriber.connection.read_response()[2] == b"hello"
+    assert plain("RPUSH", "jobs", "first") == 1 and worker.connection.read_response() == [b"jobs", b"first"]
+    assert plain("LRANGE", "rq:queue", 0, -1) == [b"job"] and plain("SELECT", 31) == b"OK"
+    local.ctl("check", "--ignore-placement")
+
+
+def test_options_and_users_follow_the_deployment(sandbox):
+    options = {"atomic-multikey": "yes", "wait-for-keys": ["defaults", "shop:*"], "timeout": 900, "threads": 2}
+    d, local = start(sandbox, options={"databases": 32}, proxy_options=options)
+    d[0].ctl("user", "set", "shop", "on", ">secret", "~cart:*", "+@all")
+    (local.home / "own.conf").write_text("timeout 0\n")
+    assert "Warning" not in local.start(*local.arguments("--config", "own.conf"))
+
+    def differences():
+        ours, theirs = (proxy.client().config_get(*options, "databases") for proxy in (local, d[0]))
+        return {name: value for name, value in ours.items() if value != theirs[name]}
+
+    assert differences() == {"threads": "1", "timeout": "0"}
+    assert local.client(username="shop", password="secret").set("cart:1", "book")
+    with pytest.raises(redis.exceptions.NoPermissionError):
+        local.client(username="shop", password="secret").get("order:1")
+
+    session, pid = Session(local), local.pid()
+    options.update({"atomic-multikey": "no", "read-policy": "fresh"})
+    d.write()
+    d[0].ctl("--yes", "apply")
+    wait_until(lambda: differences() == {"threads": "1", "timeout": "0"}, "the local proxy follows")
+    assert local.pid() == pid
+    options.update({"spread-publish": "yes", "strict-order": "yes"})  # the first needs a restart
+    d.write()
+    d[0].ctl("--yes", "apply")
+    wait_until(lambda: differences() == {"threads": "1", "timeout": "0"}, "a new process follows")
+    session.assert_served()
+    assert session("CONFIG", "GET", "strict-order")[1] == b"yes"
+
+    local.stop()
+    d.down()
+    local.start("attach")
+    assert "spread-publish yes" in (local.folder / "proxy/shared.conf").read_text()
+
+
+def test_applications_keep_their_own_password(sandbox):
+    (sandbox.folder / "applications").write_text("for applications\n")
+    d, local = start(sandbox, proxy_password_file="../applications")
+    assert "Name it with --proxy-password-file" in local.start()
+    assert "Warning" not in local.ctl("attach", "--proxy-password-file", sandbox.folder / "applications")
+    assert local.client(password="for applications").set("key", "value")
+    assert d.password not in local.client(password="for applications").config_get("*password").values()
+
+
+def test_servers_define_the_default_user(sandbox):
+    _, local = start(sandbox, proxy_options={"default-user": "servers"})
+    assert "Ready." in local.start()
+    assert local.client().config_get("default-user") == {"default-user": "servers"}
+
+
+def test_options_of_an_upgraded_deployment(sandbox, sixth_release):
+    """Release 0.6.0 notes no values in the record, and its `apply` drops them."""
+    d, local = start(sandbox, proxy_options={"atomic-multikey": "yes"})
+    older = sandbox.spawn("ctl", pathlib.Path(sixth_release) / "torc-ctl", *d[0].command("--yes", "apply", "--no-local")[1:])
+    assert older.wait() == 0, older.log()
+    assert "Run 'torc-ctl apply' once" in local.start()
+    d[0].ctl("--yes", "apply")
+    wait_until(lambda: local.client().config_get("atomic-multikey") == {"atomic-multikey": "yes"}, "the local proxy follows")
+
+
+def test_all_machines_are_replaced(sandbox):
+    """One by one. The proxy has been upgraded twice before, and restarts afterwards."""
+    d, local = start(sandbox, machines=3)
+    local.install(sandbox.build)
+    local.start()
+    sessions = [Session(local)]
+    for _ in range(2):
+        local.install(sandbox.build)
+        local.ctl("attach")
+        sessions.append(Session(local))
+    for old in d.machines[:3]:
+        new = d.add_machine()
+        del d.settings["machines"][0]
+        d.write()
+        new.ctl("up", "--detach")
+        new.ctl("--yes", "apply")
+        old.ctl("down")
+        for session in sessions:
+            session.assert_served()
+    local.stop()
+    assert "Ready." in local.start("attach")
+    d[3].ctl("--yes", "failover", next(line[1] for line in d.record(3) if line[0] == "group"))
+    assert local.client().get("session") == b"1"
+    local.ctl("check")

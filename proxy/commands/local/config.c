@@ -607,8 +607,11 @@ void config_tend(struct commands *c, int64_t now_us) {
     if (follow_logins(c->config_ctx) || has_certificates) spread(c, false);
 }
 
-/* Takes over what the file says; the map is moved. */
-static void take_over(struct config_context *config_ctx, struct conf *loaded, struct proxy_options *options) {
+/* Takes over what the file says; the map is moved. Returns false if a fixed option stays as it was. */
+static bool take_over(struct commands *c, struct conf *loaded, struct proxy_options *options,
+                      bool (*is_unused)(const struct commands *c, const char *name)) {
+    struct config_context *config_ctx = c->config_ctx;
+    bool is_complete = true;
     struct topology *map = config_ctx->options->map;
     struct conf_error err;
     struct buf was = {0}, is = {0};
@@ -620,7 +623,9 @@ static void take_over(struct config_context *config_ctx, struct conf *loaded, st
         if (!conf_print(config_ctx->conf, option->name, &was) || !conf_print(loaded, option->name, &is))
             continue;
         if (slice_eq(buf_slice(&was), buf_slice(&is))) continue;
-        if (option->flags & CONF_IMMUTABLE)
+        bool is_fixed = option->flags & CONF_IMMUTABLE && !(is_unused && is_unused(c, option->name));
+        is_complete &= !is_fixed;
+        if (is_fixed)
             log_warning(config_ctx->log, "The option '%s' changes with a restart only (SIGUSR2)",
                         option->name);
         else if (!conf_assign(config_ctx->conf, option->name, buf_cstr(&is), &err))
@@ -638,16 +643,19 @@ static void take_over(struct config_context *config_ctx, struct conf *loaded, st
     proxy_options_apply_log(config_ctx->options, config_ctx->log);
     buf_deinit(&was);
     buf_deinit(&is);
+    return is_complete;
 }
 
-void config_reload(struct commands *c) {
+bool config_reload_from(struct commands *c, const struct conf_files *files,
+                        bool (*is_unused)(const struct commands *c, const char *name)) {
     struct config_context *config_ctx = c->config_ctx;
+    bool is_complete = true;
     struct proxy_options options = {0};
     struct buf message = {0};
     struct conf_error err;
     struct conf *conf = conf_create("Torc " TORC_VERSION, config_ctx->log);
     proxy_options_register(&options, conf);
-    if (!conf_load(conf, config_ctx->files, config_ctx->argc, config_ctx->argv, &message)) {
+    if (!conf_load(conf, files, config_ctx->argc, config_ctx->argv, &message)) {
         log_warning(config_ctx->log, "The configuration was not loaded again: %s", buf_cstr(&message));
     } else if (!proxy_options_check(&options, &err) || !ring_change_is_safe(c->servers, &options, &err)) {
         log_warning(config_ctx->log, "The configuration was not loaded again: %s", err.text);
@@ -658,7 +666,7 @@ void config_reload(struct commands *c) {
     } else {
         /* A file without shards must not replace the map that the sentinels have sent. */
         bool remaps = topology_shards(options.map) || topology_shards(config_ctx->options->map);
-        take_over(config_ctx, conf, &options);
+        is_complete = take_over(c, conf, &options, is_unused);
         const struct topology *map = remaps ? config_ctx->options->map : c->servers->map;
         if (map->is_pool)
             log_notice(config_ctx->log, "The configuration was loaded again: a pool of %u servers",
@@ -671,4 +679,9 @@ void config_reload(struct commands *c) {
     buf_deinit(&message);
     proxy_options_deinit(&options);
     conf_destroy(&conf);
+    return is_complete;
+}
+
+void config_reload(struct commands *c) {
+    config_reload_from(c, c->config_ctx->files, NULL);
 }

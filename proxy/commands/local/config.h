@@ -21,13 +21,18 @@ struct config_context {
     struct logger *log;
     int argc; /* of the command line, without the program's name */
     char **argv;
-    bool is_replaced;        /* atomic, and set by any thread: a successor has taken over the listeners */
-    int64_t file_changed_ns; /* of the configuration file, when it was last read for its logins */
+    bool is_replaced;         /* atomic, and set by any thread: a successor has taken over the listeners */
+    int64_t file_changed_ns;  /* of the configuration file, when it was last read for its logins */
+    uint64_t shared_checksum; /* of the lines that shared_options.h has last seen; 0: none */
 };
 
 /* Loads the configuration again, by the first thread: options that can be set are, and all threads get the
  * map. An error leaves everything as it was; the log says why. */
 void config_reload(struct commands *c);
+/* The same through other file operations. A fixed option changes too if it `is_unused`, which may be NULL.
+ * Returns false if another fixed option differs. */
+bool config_reload_from(struct commands *c, const struct conf_files *files,
+                        bool (*is_unused)(const struct commands *c, const char *name));
 /* Now and then: certificates that were renewed go to all threads. A process that was replaced takes no CONFIG
  * SET from operators any more, so it follows the logins in its file, where its successor writes them. */
 void config_tend(struct commands *c, int64_t now_us);

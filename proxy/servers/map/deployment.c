@@ -307,6 +307,7 @@ static void consider(struct deployment *d, struct slice text, unsigned position)
     /* An equal record is saved once, so that the file names the sentinels that are configured now. */
     if (takes || (confirms && d->only_from_file && record_compare(&r, &d->last) == 0)) {
         if (revocations_prepare(&d->revocations, d->servers->thread, &r)) {
+            if (d->servers->on_record) d->servers->on_record(d->servers, &r);
             propose(d, &r, text);
             map_file_save(&d->file, text);
         } else {
