@@ -98,4 +98,9 @@ const char *downlinks_tick(struct downlinks *ds);
 /* Call once the subscriptions follow the map. Lets the source of a move go on when the target has them. */
 void downlinks_confirm_move(struct downlinks *ds, bool are_all_open);
 
+/* Sends `b` a PING, whose reply goes to `done`. */
+static inline void downlink_ping(struct backend *b, void (*done)(struct request *r), void *owner) {
+    backend_send_words(b, request_new(b->upstream->thread, NULL, done, owner), &SLICE("PING"), 1);
+}
+
 #endif

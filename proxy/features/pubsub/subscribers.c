@@ -181,7 +181,7 @@ static void ping_downlinks(struct subscriptions *s) {
         if (b->upstream->primary || d->pinged_barrier != d->passed_barrier || d->pinged_barrier == s->barrier)
             continue;
         d->pinged_barrier = s->barrier;
-        backend_send_words(b, request_new(s->thread, NULL, on_barrier_passed, b), &SLICE("PING"), 1);
+        downlink_ping(b, on_barrier_passed, b);
     }
 }
 
@@ -413,10 +413,9 @@ void subscriptions_told(struct client *c) {
 }
 
 static void leave_everything(struct subscriptions *s, struct command *command) {
-    struct slice key;
-    void *m;
-    for (size_t cursor = 0; map_next(&command->subscriber->memberships, &cursor, &key, &m);)
-        if (((struct membership *)m)->until == 0) leave(s, command, m);
+    VALUES_EACH(struct membership, m, &command->subscriber->memberships) {
+        if (m->until == 0) leave(s, command, m);
+    }
 }
 
 void subscriptions_drop(struct client *c) {
@@ -452,11 +451,8 @@ bool subscriptions_bind(const struct client *c) {
 
 bool subscriptions_all(const struct client *c, bool (*is_so)(void *owner, struct slice name, bool is_pattern),
                        void *owner) {
-    size_t cursor = 0;
-    struct slice key;
-    void *value;
-    while (c->subscriber && map_next(&c->subscriber->memberships, &cursor, &key, &value)) {
-        const struct membership *m = value;
+    if (c->subscriber == NULL) return true;
+    VALUES_EACH(const struct membership, m, &c->subscriber->memberships) {
         if (!is_so(owner, name_of(m->channel), m->channel->kind == KIND_PATTERN)) return false;
     }
     return true;
@@ -519,11 +515,8 @@ void subscriptions_catch_up(struct client *c, bool resets) {
 static void leave_all(struct subscriptions *s, struct command *command, enum kind kind,
                       struct resp_writer *reply) {
     struct subscriber *subscriber = command->subscriber;
-    struct slice key;
-    void *value;
     if (subscriber->count[kind] == 0) write_reply(reply, subscriber, kind, false, NULL);
-    for (size_t cursor = 0; map_next(&subscriber->memberships, &cursor, &key, &value);) {
-        struct membership *m = value;
+    VALUES_EACH(struct membership, m, &subscriber->memberships) {
         struct slice name = name_of(m->channel);
         if (m->channel->kind != kind || m->until) continue;
         leave(s, command, m);

@@ -132,10 +132,8 @@ bool channel_needs_shard(struct subscriptions *s, const struct channel *ch, uint
 
 static void disconnect_from_shard(struct subscriptions *s, const char *name, bool spares_awaited) {
     uint16_t shard = topology_shard_named(s->servers->map, slice_of(name));
-    struct slice key;
-    void *value;
-    for (size_t cursor = 0; shard != TOPOLOGY_NONE && map_next(&s->channels, &cursor, &key, &value);) {
-        const struct channel *ch = value;
+    if (shard == TOPOLOGY_NONE) return;
+    VALUES_EACH(struct channel, ch, &s->channels) {
         bool is_spared =
             spares_awaited && ch->kind == KIND_PATTERN && wait_for_keys_match(s->thread, name_of(ch));
         if (!is_spared && channel_needs_shard(s, ch, shard))
@@ -157,14 +155,15 @@ static void suspect_gap(struct subscriptions *s, const char *shard) {
 /* The rest of a `lost` push (server/pubsub/ordering.h). */
 static void report_lost_message(struct subscriptions *s, const char *at, const char *end) {
     struct resp_token is_sharded, name;
-    struct slice key;
-    void *ch;
     if (!resp_token_next(&at, end, &is_sharded) || !resp_token_next(&at, end, &name)) return;
-    ch = map_get(&s->channels, key_of(s, is_sharded.count ? KIND_SHARDED : KIND_CHANNEL, name.text));
+    struct channel *ch =
+        map_get(&s->channels, key_of(s, is_sharded.count ? KIND_SHARDED : KIND_CHANNEL, name.text));
     if (ch) subscribers_disconnect(s, ch, 0);
-    for (size_t cursor = 0; !is_sharded.count && map_next(&s->patterns, &cursor, &key, &ch);)
-        if (glob_match(key.ptr, key.len, name.text.ptr, name.text.len, false))
-            subscribers_disconnect(s, ch, 0);
+    VALUES_EACH(struct channel, pattern, &s->patterns) {
+        struct slice glob = name_of(pattern);
+        if (!is_sharded.count && glob_match(glob.ptr, glob.len, name.text.ptr, name.text.len, false))
+            subscribers_disconnect(s, pattern, 0);
+    }
 }
 
 /* A server knows its role before the map does. */
@@ -241,9 +240,8 @@ static void offer_counts(struct subscriptions *s, struct downlink *d) {
 
 static void send_all_counts(struct subscriptions *s, struct downlink *d) {
     struct buf counts = {0};
-    struct slice key;
-    void *ch;
-    for (size_t cursor = 0; d->counts != COUNTS_UNUSED && map_next(&s->channels, &cursor, &key, &ch);) {
+    if (d->counts == COUNTS_UNUSED) return;
+    VALUES_EACH(struct channel, ch, &s->channels) {
         put_count(s, &counts, ch);
         if (counts.len <= COUNTS_BYTES) continue;
         send_counts(d, &counts);
@@ -311,17 +309,12 @@ static void downlink_say(struct subscriptions *s, struct backend *downlink, stru
         backend_send_words(downlink, request_new(s->thread, NULL, sharded_left, downlink), words, 2);
     else
         backend_write_words(downlink, words, 2);
-    backend_send_words(downlink, request_new(s->thread, NULL, request_ignore, NULL), &SLICE("PING"), 1);
+    downlink_ping(downlink, request_ignore, NULL);
 }
 
 static void gossip_known(struct request *r) {
     struct upstream *u = r->owner;
     u->gossips = info_text_int(buf_slice(&r->reply), "cluster_stats_messages_sent") > 0;
-}
-
-static void ask_for_gossip(struct upstream *u) {
-    backend_send_words(u->push_conn, request_new(u->thread, NULL, gossip_known, u),
-                       (struct slice[]){SLICE("CLUSTER"), SLICE("INFO")}, 2);
 }
 
 static bool has_unordered_downlink(const struct upstream *u) {
@@ -362,17 +355,15 @@ static void on_downlink_established(struct request *r) {
  */
 static void complete_downlink(struct subscriptions *s, struct upstream *u) {
     struct downlink *downlink = u->push_conn ? u->push_conn->owner : NULL;
-    struct slice key;
-    void *value;
     if (downlink == NULL || downlink->is_complete || (u->primary && has_unordered_downlink(u))) return;
     downlink->is_complete = true;
-    for (size_t cursor = 0; map_next(&s->channels, &cursor, &key, &value);)
-        if (belongs(value, u)) downlink_say(s, u->push_conn, value, true);
+    VALUES_EACH(struct channel, ch, &s->channels) {
+        if (belongs(ch, u)) downlink_say(s, u->push_conn, ch, true);
+    }
     send_all_counts(s, downlink);
     downlink->continues_position = downlink->position->number != 0;
     if (subscriptions_are_ordered(s->servers)) downlinks_tell_position(downlink);
-    backend_send_words(u->push_conn, request_new(s->thread, NULL, on_downlink_established, u->push_conn),
-                       &SLICE("PING"), 1);
+    downlink_ping(u->push_conn, on_downlink_established, u->push_conn);
 }
 
 /* A server that has left the map misses new channels, and may return. */
@@ -396,7 +387,8 @@ static bool open_downlink(struct subscriptions *s, struct upstream *u) {
     u->push_conn = b;
     b->owner = downlinks_add(&s->downlinks, b, subscriptions_are_ordered(s->servers));
     if (topology_is_deployment(s->servers->map)) offer_counts(s, b->owner);
-    ask_for_gossip(u);
+    backend_send_words(b, request_new(s->thread, NULL, gossip_known, u),
+                       (struct slice[]){SLICE("CLUSTER"), SLICE("INFO")}, 2);
     return true;
 }
 
@@ -404,8 +396,7 @@ static void open_replica_downlinks(struct subscriptions *s, const struct upstrea
     for (unsigned i = 0; subscriptions_are_ordered(s->servers) && i < primary->replica_count; i++) {
         struct upstream *u = primary->replicas[i];
         if (u->push_conn == NULL && !u->closing && open_downlink(s, u))
-            backend_send_words(u->push_conn, request_new(s->thread, NULL, on_replica_answered, u->push_conn),
-                               &SLICE("PING"), 1);
+            downlink_ping(u->push_conn, on_replica_answered, u->push_conn);
     }
 }
 
@@ -450,10 +441,6 @@ static void tell_servers(struct subscriptions *s, struct channel *ch, bool joins
         struct upstream *u = s->servers->unmapped[i];
         if (u->push_conn && belongs(of, u) && !(unchanged && belongs(unchanged, u))) tell(s, u, ch, joins);
     }
-}
-
-static void each_upstream(struct subscriptions *s, struct channel *ch, bool joins) {
-    tell_servers(s, ch, joins, ch, NULL);
 }
 
 static uint32_t place_of(const struct servers *s, enum kind kind, struct slice name) {
@@ -505,11 +492,8 @@ static bool has_moved_unprepared(const struct subscriptions *s, const struct cha
 }
 
 static void relocate_channels(struct subscriptions *s) {
-    size_t cursor = 0;
-    struct slice key;
-    void *value;
-    while (map_next(&s->channels, &cursor, &key, &value)) {
-        struct channel *ch = value, was = *ch;
+    VALUES_EACH(struct channel, ch, &s->channels) {
+        struct channel was = *ch;
         choose_servers(s, ch);
         if (has_moved_unprepared(s, ch, &was)) subscribers_disconnect(s, ch, 0);
         if (ch->owner == was.owner && ch->second == was.second && ch->counted == was.counted) continue;
@@ -529,10 +513,8 @@ static void open_downlinks_for(struct subscriptions *s, const struct channel *ch
 }
 
 static void open_downlinks(struct subscriptions *s) {
-    struct slice key;
-    void *ch;
     s->broken = false;
-    for (size_t cursor = 0; map_next(&s->channels, &cursor, &key, &ch);) {
+    VALUES_EACH(struct channel, ch, &s->channels) {
         open_downlinks_for(s, ch);
         if (topology_is_deployment(s->servers->map)) break;
     }
@@ -568,13 +550,9 @@ static void map_changed(struct map_listener *l, const struct topology *old, cons
 /* MOVED comes from a former owner, or from a target that has yet to learn of its move. That target is asked
  * at every tick, because a short move would be over before ASK_AGAIN_US. */
 static void follow_moved(struct subscriptions *s) {
-    size_t cursor = 0;
-    struct slice key;
-    void *value;
     if (!s->moved) return;
     s->moved = false;
-    while (map_next(&s->channels, &cursor, &key, &value)) {
-        struct channel *ch = value;
+    VALUES_EACH(struct channel, ch, &s->channels) {
         if (ch->kind != KIND_SHARDED) continue;
         if (!ch->confirmed) redirect_find_owner(s->clients, name_of(ch));
         if (ch->second) tell_servers(s, ch, true, ch, &(struct channel){.clients = 1, .owner = ch->owner});
@@ -588,11 +566,8 @@ static void follow_roles(struct subscriptions *s) {
         return;
     struct slot_set asked = {0};
     char tag[SLOTS_TAG_CHARS + 1];
-    struct slice key;
-    void *value;
     s->searched_version = s->downlinks.version;
-    for (size_t cursor = 0; map_next(&s->channels, &cursor, &key, &value);) {
-        const struct channel *ch = value;
+    VALUES_EACH(struct channel, ch, &s->channels) {
         uint32_t slot = ch->everywhere ? CHANNELS_COMMON_SLOT : ch->place;
         if (s->servers->map->is_pool || slot_set_has(&asked, slot) || ch->second) continue;
         slot_set_add(&asked, slot);
@@ -601,16 +576,12 @@ static void follow_roles(struct subscriptions *s) {
 }
 
 static void ask_again(struct subscriptions *s) {
-    size_t cursor = 0;
-    struct slice key;
-    void *value;
     int64_t now_us = io_now_us(s->thread->io);
     if (!s->refused || now_us - s->asked_again_us < ASK_AGAIN_US) return;
     s->refused = false;
     s->asked_again_us = now_us;
-    while (map_next(&s->channels, &cursor, &key, &value)) {
-        struct channel *ch = value;
-        if (ch->kind == KIND_SHARDED && (!ch->confirmed || ch->second)) each_upstream(s, ch, true);
+    VALUES_EACH(struct channel, ch, &s->channels) {
+        if (ch->kind == KIND_SHARDED && (!ch->confirmed || ch->second)) tell_servers(s, ch, true, ch, NULL);
     }
 }
 
@@ -621,7 +592,7 @@ static void on_pong(struct request *r) {
 static void ping_downlink(struct subscriptions *s, struct upstream *u) {
     if (u->push_conn == NULL) return;
     s->pings++;
-    backend_send_words(u->push_conn, request_new(s->thread, NULL, on_pong, s), &SLICE("PING"), 1);
+    downlink_ping(u->push_conn, on_pong, s);
 }
 
 /* The overlap after a move is measured in rounds of PINGs on all downlinks. So its time stands still while a
@@ -787,13 +758,9 @@ static bool waits_for_last_sender(struct subscriptions *s, struct channel *ch, c
 }
 
 static void deliver_waiting(struct subscriptions *s) {
-    size_t cursor = 0;
-    struct slice key;
-    void *value;
     if (s->waiting_us == 0 || io_now_us(s->thread->io) - s->waiting_us < SETTLE_US) return;
     s->waiting_us = 0;
-    while (map_next(&s->channels, &cursor, &key, &value)) {
-        struct channel *ch = value;
+    VALUES_EACH(struct channel, ch, &s->channels) {
         if (ch->waiting.len == 0) continue;
         const char *at = ch->waiting.ptr, *end = at + ch->waiting.len;
         for (const char *start = at; at < end && resp_value_skip(&at, end); start = at)
@@ -870,7 +837,7 @@ struct channel *channel_add_client(struct subscriptions *s, enum kind kind, stru
     struct channel *ch = map_get(&s->channels, key_of(s, kind, name));
     if (ch == NULL) ch = channel_new(s, kind, name);
     if (ch->clients++ == 0) {
-        each_upstream(s, ch, true);
+        tell_servers(s, ch, true, ch, NULL);
         open_downlinks_for(s, ch);
     }
     note_count(s, ch, 1, ch->clients == 1);
@@ -879,7 +846,7 @@ struct channel *channel_add_client(struct subscriptions *s, enum kind kind, stru
 
 void channel_remove_client(struct subscriptions *s, struct channel *ch) {
     must(ch->clients > 0);
-    if (ch->clients == 1) each_upstream(s, ch, false);
+    if (ch->clients == 1) tell_servers(s, ch, false, ch, NULL);
     ch->clients--;
     note_count(s, ch, -1, ch->clients == 0);
 }

@@ -72,6 +72,17 @@ struct subscriptions {
     size_t unlogged;          /* subscribers that were disconnected since the last tick */
 };
 
+static inline void *next_value(const struct map *m, size_t *cursor) {
+    struct slice key;
+    void *value;
+    return map_next(m, cursor, &key, &value) ? value : NULL;
+}
+
+/* Walks the values of a map, as map_next does. */
+#define VALUES_EACH(type, it, map)                                                                           \
+    for (size_t it##_cursor = 0; it##_cursor == 0; it##_cursor = 1)                                          \
+        for (type * it; (it = next_value(map, &it##_cursor)) != NULL;)
+
 static inline struct slice name_of(const struct channel *ch) {
     return (struct slice){ch->key.ptr + 1, ch->key.len - 1};
 }
