@@ -29,6 +29,8 @@
 #define PUSH_HALT      ">1\r\n+halt\r\n"
 #define PUSH_POSTPONED ">1\r\n+postponed\r\n" /* in place of a reply; these are numbered from 0 */
 #define PUSH_DUE       ">2\r\n+due\r\n"       /* ends with such a number, and that reply follows */
+/* After VERB_PROXY, on a shared connection: the proxy is to send a PING. */
+#define PUSH_PING ">1\r\n+ping\r\n"
 /* After VERB_CALLER, this follows a reply whose request was logged. It ends with a token, as a number. */
 #define PUSH_LOGGED ">2\r\n+logged\r\n"
 /* After VERB_TAIL, this precedes each message. It ends with the message's number and id, in little endian. */
@@ -59,6 +61,7 @@
     X(VERB_SENDER, "torc-sender", 2, false, VERB_UNDERSTOOD)                                                 \
     X(VERB_REPEAT, "torc-repeat", 2, false, "OK")                                                            \
     X(VERB_OUTCOME, "torc-outcome", 2, false, VERB_ABSENT)                                                   \
+    X(VERB_PROXY, "torc-proxy", 2, false, VERB_UNDERSTOOD)                                                   \
     X(VERB_CALLER, "torc-caller", 2, false, VERB_UNDERSTOOD)
 
 #define VERB_ENUM(name, ...) name,

@@ -370,6 +370,16 @@ static bool take_logged(struct backend *b) {
     return true;
 }
 
+/* Takes the push in b->message if it is PUSH_PING. A client's user may lack the right to answer on `b`. */
+static bool take_ping(struct backend *b) {
+    if (!slice_eq(buf_slice(&b->message), SLICE(PUSH_PING))) return false;
+    struct backend *usual = b->credentials ? backend_shared_anyway(b->upstream, 0, 2) : b;
+    buf_clear(&b->message);
+    b->upstream->own_requests += usual != NULL;
+    if (usual) backend_send_own(usual, &SLICE("PING"), 1, request_ignore);
+    return true;
+}
+
 /* Consumes bytes up to the end of one reply, or all of them. Returns how many. */
 static size_t take_piece(struct backend *b, const char *bytes, size_t len) {
     size_t used = 0;
@@ -382,7 +392,7 @@ static size_t take_piece(struct backend *b, const char *bytes, size_t len) {
     }
     if (b->unasked) { /* a push, which answers no request */
         buf_append(&b->message, bytes, used);
-        if (result != RESP_OK || take_logged(b)) return used;
+        if (result != RESP_OK || take_logged(b) || take_ping(b)) return used;
         if (b->pushed) {
             b->pushed(b, buf_slice(&b->message));
             buf_recycle(&b->message);

@@ -181,6 +181,13 @@ static void offer_sender(struct backend *b) {
               b->requests + 1);
 }
 
+/* See server/net/proxies.h. The id is a secret, so that no client can speak for this proxy. */
+static void offer_proxy_id(struct backend *b) {
+    struct thread *t = b->upstream->thread;
+    send_verb(b, request_new(t, NULL, on_offer_answered, b), VERB_PROXY, "%" PRIx64,
+              upstream_hash(slice_of(t->crew->sender_id)));
+}
+
 /* Requests are queued before the handshake ends, so the server's previous answer counts until then. */
 static void decide_on_names(struct backend *b) {
     const struct upstream *u = b->upstream;
@@ -430,6 +437,7 @@ void backend_greet(struct backend *b) {
         b->restarts = b->upstream->restarts;
         greet(b, GREETING_RUN_ID, (struct slice[]){SLICE("INFO"), SLICE("server")}, 2);
     }
+    if (!sentinel && !has_copies(b->upstream)) offer_proxy_id(b);
     if (b->proto == 3) greet_proto(b);
     if (b->db) greet_db(b);
     if (conf->sentinels && !sentinel) /* Torc does not disconnect a proxy when it is demoted */

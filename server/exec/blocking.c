@@ -59,6 +59,7 @@ static void try_again(void *owner, struct blocked_state *state) {
     struct exec *x = owner;
     struct session *s = state->session;
     if (unlikely(s->flags & (SESSION_CLOSE_NOW | SESSION_LEFT_IN_HOLD))) return;
+    if (unlikely(s->flags & SESSION_SILENT) && state->spec->flags & COMMAND_WRITE) return;
     struct call call;
     begin_again(x, &call, state);
     if (unlikely(hold_skips_blocked(x, &call))) return;

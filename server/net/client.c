@@ -34,7 +34,10 @@ static void log_in_by_certificate(struct client *c) {
 
 static void on_recv(struct io_stream *stream, struct io_buf buf) {
     struct client *c = of_stream(stream);
-    if (unlikely(c->state & CLIENT_NAMED_BY_CERTIFICATE)) log_in_by_certificate(c);
+    if (unlikely(c->state & (CLIENT_NAMED_BY_CERTIFICATE | CLIENT_IS_OVERDUE))) {
+        if (c->state & CLIENT_NAMED_BY_CERTIFICATE) log_in_by_certificate(c);
+        if (c->state & CLIENT_IS_OVERDUE) proxies_note_input(c);
+    }
     client_received(c, buf);
 }
 
@@ -55,6 +58,7 @@ static void on_eof(struct io_stream *stream, int error) {
         return;
     }
     c->state |= CLIENT_EOF;
+    if (c->state & CLIENT_IS_OVERDUE) proxies_note_close(c);
     const struct exec *x = c->net->exec;
     bool debugs = unlikely(exec_is_listening(x)) && exec_session_has_yielded(x, &c->session);
     /* The proxy has given up the transaction, which must not run after its client's next request. */
@@ -263,6 +267,7 @@ static void bury(struct client *c) {
     clients_by_id_remove(&net->by_id, c);
     list_remove(&c->input);
     list_remove(&c->output);
+    proxies_leave(c);
     pubsub_session_gone(net->parts.pubsub, &c->session);
     exec_session_gone(net->exec, &c->session);
     client_free_names(c);

@@ -26,8 +26,9 @@ void cmd_client_setinfo(struct call *call) {
     client_run_setinfo(names, call->argv, call->reply);
     _Static_assert(ADDED_FIELD_BITS == 3, "the width of session.misread_fields");
     call->session->misread_fields = names->misread_fields;
-    if (slice_is(call->argv[2], "lib-name") && slice_is(call->argv[3], LIBRARY_OF_PROXY))
-        call->session->flags |= SESSION_PROXY;
+    if (!slice_is(call->argv[2], "lib-name") || !slice_is(call->argv[3], LIBRARY_OF_PROXY)) return;
+    call->session->flags |= SESSION_PROXY;
+    proxies_join(client_of(call->session), SLICE(""));
 }
 
 /* --- switches --- */
@@ -84,6 +85,10 @@ static bool take_verb(struct call *call, enum verb verb) {
     case VERB_SHARD_BY_NAME: set_key_share(call, KEY_SHARE_BY_NAME); break;
     case VERB_HALT: allow_halts(call); return true;
     case VERB_MEMORY: answer_memory_offer(call, io_shm_has_few_links(net->io)); return true;
+    case VERB_PROXY:
+        if (!net_session_is_client(call->session)) return false;
+        proxies_join(client_of(call->session), call->argv[3]);
+        break;
     case VERB_SCRIPT_ERRORS: call->session->marks_errors = true; break;
     default: return parts->take_verb && parts->take_verb(parts->verb_owner, verb, call);
     }

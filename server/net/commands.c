@@ -21,6 +21,9 @@ static void cmd_ping(struct call *call) {
             state_replay(call->keyspace, call->argv[1], call->session->flags & SESSION_PRIMARY);
         resp_bulk_slice(call->reply, call->argv[1]);
     } else {
+        if (unlikely(call->session->flags & SESSION_MAY_HALT) && net_session_is_client(call->session) &&
+            !(call->flags & (CALL_IN_EXEC | CALL_IN_SCRIPT)))
+            proxies_note_ping(client_of(call->session));
         resp_simple(call->reply, "PONG");
     }
 }

@@ -19,6 +19,7 @@ static void add_flags(const struct client *c, struct buf *out) {
         {SESSION_BLOCKED, 'b'},   {SESSION_DIRTY_CAS, 'd'},  {SESSION_CLOSE_AFTER_REPLY, 'c'},
         {SESSION_CLOSE_NOW, 'A'}, {SESSION_UNIX, 'U'},       {SESSION_READONLY, 'r'},
         {SESSION_NO_EVICT, 'e'},  {SESSION_NO_TOUCH, 'T'},   {SESSION_IMPORTS, 'I'},
+        {SESSION_SILENT, 's'},
     };
     /* A proxy drops the input behind a blocked command when its client leaves. */
     uint64_t unshown = hold_is_brief(c->net->exec, &c->session) ? SESSION_BLOCKED : 0;

@@ -118,6 +118,7 @@ static void write_clients(struct buf *out, void *module) {
     buf_printf(out, "total_blocking_keys:%zu\r\n", waiting->key_count);
     buf_printf(out, "total_blocking_keys_on_nokey:%zu\r\n", waiting->when_gone_count);
     buf_printf(out, "shared_memory_connections:%u\r\n", io_shm_streams(net->io));
+    buf_printf(out, "silent_proxies:%zu\r\n", net->proxies.silent_count);
     if (net->conf.tls_port) buf_printf(out, "plaintext_connections:%zu\r\n", plaintext);
     for (int kind = 0; kind < WAIT_KINDS; kind++)
         if (waits[kind])

@@ -47,6 +47,7 @@ bool net_start(struct net *net, const struct net_parts *parts) {
     net->requests = mem_alloc(NET_BATCH_MAX * sizeof(*net->requests));
     net->ends = mem_alloc(NET_BATCH_MAX * sizeof(*net->ends));
     net->runs = mem_alloc(NET_BATCH_MAX * sizeof(*net->runs));
+    map_init(&net->proxies.by_name, 0);
     net->ticked_us = io_now_us(net->io);
     net->memory.limited = net->conf.maxmemory_clients != 0;
     net->started = true;
@@ -80,6 +81,7 @@ void net_destroy(struct net **netp) {
         mem_free(net->ends);
         mem_free(net->runs);
         mem_free(net->by_id.clients);
+        map_deinit(&net->proxies.by_name);
     }
     mem_free(net->bound.item);
     mem_free_sized(net, sizeof(*net));

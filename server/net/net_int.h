@@ -22,6 +22,7 @@
 #include "server/keyspace/keyspace.h"
 #include "server/net/client_identity.h"
 #include "server/net/net.h"
+#include "server/net/proxies.h"
 
 /* A batch with so many requests takes no further client. Its input then stays in the cache until it runs, and
  * little is parsed twice when the turn's time ends. */
@@ -37,7 +38,7 @@
 #define NET_FDS_RESERVED  32 /* descriptors beside those of clients */
 
 struct net_conf {
-    int port, tls_port, tcp_backlog, timeout_s, tcp_keepalive_s, unixsocketperm;
+    int port, tls_port, tcp_backlog, timeout_s, proxy_timeout_s, tcp_keepalive_s, unixsocketperm;
     struct conf_words bind;
     char *unixsocket, *unixsocketgroup;
     int certificate_user; /* tls-auth-clients-user: enum io_tls_name */
@@ -100,6 +101,7 @@ enum client_state {
     CLIENT_LOST = 1 << 8,      /* see client_failed */
     CLIENT_CLOGGED = 1 << 9,   /* its commands wait until its output has shrunk */
     CLIENT_HAS_HEIR = 1 << 10, /* in net.heirs */
+    CLIENT_IS_OVERDUE = 1 << 11,           /* its proxy has missed a health check (proxies.h) */
     CLIENT_NAMED_BY_CERTIFICATE = 1 << 15, /* its certificate is yet to be looked at for a user */
     CLIENT_UNLIMITED = 1 << 16,            /* see net_session_lift_limits */
     CLIENT_LOGGED_OUT = 1 << 17, /* it was logged in before a RESET, and may have replies from then */
@@ -202,6 +204,7 @@ struct net {
     struct link clients, input, output, gated, dying;
     struct client_heir *heirs; /* owned; a list */
     struct clients_by_id by_id;
+    struct proxies proxies;
     struct link pushes;      /* clients with nothing but messages from others: they may wait a little */
     int64_t pushes_since_us; /* since when the first of them waits */
     bool ran;                /* requests were run in this turn */

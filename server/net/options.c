@@ -113,6 +113,7 @@ static const struct conf_option options[] = {
     CONF_OPT_INT("tcp-backlog", FIELD, tcp_backlog, 0, INT_MAX, "511", .flags = CONF_IMMUTABLE),
     CONF_OPT_INT("tcp-keepalive", FIELD, tcp_keepalive_s, 0, INT_MAX, "300"),
     CONF_OPT_INT("timeout", FIELD, timeout_s, 0, INT_MAX, "0"),
+    CONF_OPT_INT("proxy-timeout", FIELD, proxy_timeout_s, 0, INT_MAX, "60"),
     CONF_OPT_INT64("maxclients", FIELD, maxclients, 1, UINT_MAX, "10000", .apply = apply_maxclients),
     CONF_OPT_PERCENT("maxmemory-clients", FIELD, maxmemory_clients, 0, INT64_MAX, "0",
                      .apply = net_memory_limit_changed),

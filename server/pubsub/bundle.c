@@ -223,7 +223,7 @@ static struct relay_entry entry_of(const struct pubsub *ps, const struct publica
 /* For a message that leaves later than its request's writes. Proxies report their counts to every server. */
 static void journal_unrelayed(struct pubsub *ps, struct publication *p, size_t receivers) {
     p->id = tail_identify(ps, p->channel, p->text);
-    p->is_journaled = receivers && ps->ordered_downlinks.count;
+    p->is_journaled = (receivers || ps->silent_sessions) && ps->ordered_downlinks.count;
     struct relay_entry e = entry_of(ps, p);
     if (p->is_journaled) tail_add_unrelayed(ps, ordering_slot(ps, p->channel, p->sharded), &e);
 }

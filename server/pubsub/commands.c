@@ -153,7 +153,9 @@ static void reply_names(struct call *call, enum pubsub_kind kind) {
     }
     struct resp_deferred header = resp_deferred(call->reply);
     LIST_FOR(it, tmp, &ps->kinds[kind].all) {
-        struct slice name = channel_name(LIST_OWNER(it, struct channel, link));
+        const struct channel *ch = LIST_OWNER(it, struct channel, link);
+        struct slice name = channel_name(ch);
+        if (ch->silent == ch->count) continue;
         if (call->argc == 3 && !glob_match(call->argv[2].ptr, call->argv[2].len, name.ptr, name.len, false))
             continue;
         resp_bulk_slice(call->reply, name);
@@ -171,7 +173,8 @@ static size_t count_own_share(const struct pubsub *ps, enum pubsub_kind kind, st
     if (count == 0 || ps->ordered_downlinks.count == 0 || (!sharded && channels_is_event(name))) return count;
     const struct channel *ch = map_get(&ps->kinds[kind].names, name);
     LIST_EACH(const struct subscription, sub, &ch->subscriptions, in_channel) {
-        count -= sub->downlink && !pubsub_reports_counts(sub->session);
+        count -=
+            sub->downlink && !pubsub_reports_counts(sub->session) && !(sub->session->flags & SESSION_SILENT);
     }
     return count;
 }
@@ -213,7 +216,13 @@ static void cmd_pubsub_shardnumsub(struct call *call) {
     reply_numsub(call, PUBSUB_SHARD);
 }
 static void cmd_pubsub_numpat(struct call *call) {
-    resp_int(call->reply, (int64_t)pubsub_count(call->module, PUBSUB_PATTERN));
+    const struct pubsub *ps = call->module;
+    size_t count = pubsub_count(ps, PUBSUB_PATTERN);
+    if (ps->silent_sessions) {
+        LIST_EACH(const struct channel, ch, &ps->kinds[PUBSUB_PATTERN].all, link)
+        count -= ch->silent == ch->count;
+    }
+    resp_int(call->reply, (int64_t)count);
 }
 const struct command_binding pubsub_bindings[] = {
     {CMD_SUBSCRIBE, cmd_subscribe},

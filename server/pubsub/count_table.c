@@ -23,7 +23,7 @@ static void resize(struct count_table *t, size_t cap) {
     mem_free(before.cells);
 }
 
-static void clear(struct count_table *t) {
+void count_table_clear(struct count_table *t) {
     mem_free(t->cells);
     *t = (struct count_table){0};
 }
@@ -38,7 +38,7 @@ static void remove_cell(struct count_table *t, size_t hole) {
     }
     t->cells[hole].number = 0;
     if (--t->count == 0)
-        clear(t);
+        count_table_clear(t);
     else if (t->count < t->cap / 8)
         resize(t, t->cap / 2);
 }
@@ -57,13 +57,12 @@ void count_table_set(struct count_table *t, uint64_t hash, size_t number) {
     *find_cell(t, hash) = (struct count_cell){hash, number};
 }
 
-void count_table_withdraw(struct count_table *sums, struct count_table *part) {
+void count_table_add(struct count_table *sums, const struct count_table *part, int sign) {
     for (size_t i = 0; i < part->cap; i++) {
         struct count_cell cell = part->cells[i];
         if (cell.number == 0) continue;
         size_t sum = count_table_get(sums, cell.hash);
-        must(sum >= cell.number);
-        count_table_set(sums, cell.hash, sum - cell.number);
+        must(sign > 0 || sum >= cell.number);
+        count_table_set(sums, cell.hash, sign > 0 ? sum + cell.number : sum - cell.number);
     }
-    clear(part);
 }

@@ -17,7 +17,8 @@ struct count_table {
 size_t count_table_get(const struct count_table *t, uint64_t hash); /* 0: not there */
 /* A number of 0 removes the entry. */
 void count_table_set(struct count_table *t, uint64_t hash, size_t number);
-/* Subtracts the numbers of `part` from those of `sums`, which includes them, and empties `part`. */
-void count_table_withdraw(struct count_table *sums, struct count_table *part);
+/* Adds the numbers of `part` to those of `sums`. With a `sign` of -1 it takes them out again. */
+void count_table_add(struct count_table *sums, const struct count_table *part, int sign);
+void count_table_clear(struct count_table *t);
 
 #endif

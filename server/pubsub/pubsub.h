@@ -48,6 +48,8 @@ bool pubsub_is_ordered_downlink(const struct pubsub *ps, const struct session *s
 /* Answers VERB_SUBSCRIBERS, or returns false. */
 bool pubsub_take_counts(struct pubsub *ps, struct call *call);
 bool pubsub_reports_counts(const struct session *s); /* that verb has been accepted */
+/* Sets or clears SESSION_SILENT. Such a session gets its messages, but no reply counts it as a subscriber. */
+void pubsub_set_silent(struct pubsub *ps, struct session *s, bool is_silent);
 size_t pubsub_session_count(const struct session *s, enum pubsub_kind kind);
 /* Whether `keeps` says so of every subscription of the session. */
 bool pubsub_session_all(const struct session *s,

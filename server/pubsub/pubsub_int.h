@@ -15,7 +15,8 @@ struct channel {
     struct link link;          /* in pubsub.kinds[].all */
     struct link subscriptions; /* by order of subscribing */
     size_t count;
-    size_t reporting; /* of those, by members with `proxy_counts` */
+    size_t uncounted; /* of those, by members that have `proxy_counts` or are silent */
+    size_t silent;    /* of those, by sessions with SESSION_SILENT */
     size_t name_len;
     char name[];
 };
@@ -50,9 +51,10 @@ struct pubsub {
     struct {
         struct map names; /* name → channel */
         struct link all;
-        struct count_table proxy_counts; /* the sums of the members' */
+        struct count_table proxy_counts; /* the sums of the members' that are not silent */
     } kinds[PUBSUB_KINDS];
     struct hash_secret counts_secret;
+    size_t silent_sessions;
     struct buf message; /* the one being encoded; its memory is used again */
     int notify;         /* option notify-keyspace-events: enum notify_class */
     struct unit_observer observer;

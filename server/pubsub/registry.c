@@ -90,7 +90,7 @@ static struct channel *channel_of(struct pubsub *ps, enum pubsub_kind kind, stru
     struct channel *ch = map_get(&ps->kinds[kind].names, name);
     if (ch) return ch;
     ch = mem_alloc(sizeof(*ch) + name.len);
-    ch->count = ch->reporting = 0;
+    ch->count = ch->uncounted = ch->silent = 0;
     ch->name_len = name.len;
     memcpy(ch->name, name.ptr, name.len);
     list_init(&ch->subscriptions);
@@ -108,6 +108,13 @@ static struct ordered_downlink *downlink_of(const struct pubsub *ps, const struc
     return ps->ordered_downlinks.count ? map_get(&ps->ordered_downlinks, pubsub_session_key(s)) : NULL;
 }
 
+/* `sign` is 1 or -1. */
+static void tally(const struct subscription *sub, int sign) {
+    bool is_silent = sub->session->flags & SESSION_SILENT;
+    if (is_silent || pubsub_reports_counts(sub->session)) sub->channel->uncounted += (size_t)sign;
+    if (is_silent) sub->channel->silent += (size_t)sign;
+}
+
 bool pubsub_subscribe(struct pubsub *ps, struct session *s, enum pubsub_kind kind, struct slice name) {
     struct pubsub_member *m = member_of(ps, s);
     if (map_get(&m->names[kind], name)) return false;
@@ -116,7 +123,7 @@ bool pubsub_subscribe(struct pubsub *ps, struct session *s, enum pubsub_kind kin
     sub->session = s;
     sub->downlink = downlink_of(ps, s);
     sub->channel->count++;
-    sub->channel->reporting += pubsub_reports_counts(s);
+    tally(sub, 1);
     list_append(&sub->channel->subscriptions, &sub->in_channel);
     list_append(&m->order[kind], &sub->in_member);
     map_put(&m->names[kind], name, sub);
@@ -127,7 +134,7 @@ bool pubsub_subscribe(struct pubsub *ps, struct session *s, enum pubsub_kind kin
 
 static void drop(struct pubsub *ps, enum pubsub_kind kind, struct subscription *sub) {
     struct channel *ch = sub->channel;
-    ch->reporting -= pubsub_reports_counts(sub->session);
+    tally(sub, -1);
     sub->session->pubsub->bytes -= subscription_bytes(sub);
     map_remove(&sub->session->pubsub->names[kind], channel_name(ch));
     list_remove(&sub->in_channel);
@@ -158,11 +165,12 @@ size_t pubsub_proxy_count(const struct pubsub *ps, enum pubsub_kind kind, struct
     return sums->count ? count_table_get(sums, hash_slice(&ps->counts_secret, name)) : 0;
 }
 
-static void set_count(struct pubsub *ps, struct pubsub_member *m, enum pubsub_kind kind, struct slice name,
+static void set_count(struct pubsub *ps, const struct session *s, enum pubsub_kind kind, struct slice name,
                       size_t count) {
-    struct count_table *sums = &ps->kinds[kind].proxy_counts, *own = &m->proxy_counts[kind];
+    struct count_table *sums = &ps->kinds[kind].proxy_counts, *own = &s->pubsub->proxy_counts[kind];
     uint64_t hash = hash_slice(&ps->counts_secret, name);
-    count_table_set(sums, hash, count_table_get(sums, hash) - count_table_get(own, hash) + count);
+    if (!(s->flags & SESSION_SILENT))
+        count_table_set(sums, hash, count_table_get(sums, hash) - count_table_get(own, hash) + count);
     count_table_set(own, hash, count);
 }
 
@@ -195,15 +203,36 @@ bool pubsub_take_counts(struct pubsub *ps, struct call *call) {
         if (in.damaged) return false;
         bool may_subscribe =
             !(s->flags & SESSION_RESTRICTED) || rights_keep_channel(s->user, name, kind == PUBSUB_PATTERN);
-        set_count(ps, s->pubsub, kind, name, may_subscribe ? count : 0);
+        set_count(ps, s, kind, name, may_subscribe ? count : 0);
     }
     resp_simple(call->reply, VERB_UNDERSTOOD);
     return true;
 }
 
-static void forget_counts(struct pubsub *ps, struct pubsub_member *m) {
+/* Adds all that the session has to the counts, or takes it out. */
+static void tally_session(struct pubsub *ps, const struct session *s, int sign) {
+    const struct pubsub_member *m = s->pubsub;
+    for (int kind = 0; m && kind < PUBSUB_KINDS; kind++) {
+        LIST_EACH(const struct subscription, sub, &m->order[kind], in_member) tally(sub, sign);
+        if (m->proxy_counts && !(s->flags & SESSION_SILENT))
+            count_table_add(&ps->kinds[kind].proxy_counts, &m->proxy_counts[kind], sign);
+    }
+}
+
+void pubsub_set_silent(struct pubsub *ps, struct session *s, bool is_silent) {
+    if (is_silent == !!(s->flags & SESSION_SILENT)) return;
+    tally_session(ps, s, -1);
+    s->flags ^= SESSION_SILENT;
+    tally_session(ps, s, 1);
+    ps->silent_sessions += is_silent ? 1 : (size_t)-1;
+}
+
+/* Its subscriptions have ended. */
+static void forget_counts(struct pubsub *ps, const struct session *s) {
+    struct pubsub_member *m = s->pubsub;
+    tally_session(ps, s, -1);
     for (int kind = 0; m->proxy_counts && kind < PUBSUB_KINDS; kind++)
-        count_table_withdraw(&ps->kinds[kind].proxy_counts, &m->proxy_counts[kind]);
+        count_table_clear(&m->proxy_counts[kind]);
     mem_free(m->proxy_counts);
     m->proxy_counts = NULL;
 }
@@ -222,7 +251,7 @@ void pubsub_session_gone(struct pubsub *ps, struct session *s) {
     for (int k = 0; k < PUBSUB_KINDS; k++)
         while (!list_empty(&m->order[k]))
             drop(ps, k, LIST_OWNER(m->order[k].next, struct subscription, in_member));
-    forget_counts(ps, m);
+    forget_counts(ps, s);
     resp_writer_deinit(&m->waiting);
     s->flags &= ~(uint64_t)SESSION_PUSHES_WAIT;
     member_release(s);
@@ -260,7 +289,7 @@ size_t pubsub_count(const struct pubsub *ps, enum pubsub_kind kind) {
 /* `ch` is the name's channel, or NULL. */
 static size_t count_clients(const struct pubsub *ps, enum pubsub_kind kind, struct slice name,
                             const struct channel *ch) {
-    size_t direct = ch ? ch->count - ch->reporting : 0;
+    size_t direct = ch ? ch->count - ch->uncounted : 0;
     return ps->kinds[kind].proxy_counts.count ? direct + pubsub_proxy_count(ps, kind, name) : direct;
 }
 

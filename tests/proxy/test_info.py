@@ -82,7 +82,7 @@ TABLE = [
      proxy_only),
     ("waiting_for_reply", proxy_only),
     ("shared_memory_connections", same_form),
-    ("container_memory_limit*", server_only),
+    ("container_memory_limit* silent_proxies", server_only),
     ("*_human", with_unit),
     ("process_id run_id tcp_port server_time_usec uptime_in_seconds executable config_file master_replid master_repl_offset repl_backlog_size",
      shown),

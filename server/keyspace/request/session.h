@@ -63,7 +63,8 @@ enum session_flags {
     SESSION_NUMBERED = 1ull << 39, /* sent CLIENT CAPA torc-sender: see server/receipts/core/numbered.h */
     SESSION_REPEATS = 1ull << 40,  /* has sent CLIENT CAPA torc-repeat */
     SESSION_GOT_REPLY_ROOM =
-        1ull << 41, /* resumed by server/exec/reply_backpressure.h, and not dispatched yet */
+        1ull << 41,              /* resumed by server/exec/reply_backpressure.h, and not dispatched yet */
+    SESSION_SILENT = 1ull << 42, /* its proxy does not answer: see server/net/proxies.h */
 };
 
 /* What a proxy has said, by CLIENT CAPA, about this server's share of the keys. Any value but the first also

@@ -299,7 +299,7 @@ static void pushes_answer_nothing(void **state) {
     ask(s, 0, "HELLO 3\r\n");
     buf_clear(&s->peers[0].in);
     ask(s, 0, "GET {a}\r\n");
-    answer(s, 2, "%1\r\n+proto\r\n:3\r\n+OK\r\n"); /* nothing is asked before it was greeted */
+    answer(s, 2, "+OK\r\n%1\r\n+proto\r\n:3\r\n+OK\r\n"); /* nothing is asked before it was greeted */
     answer(s, 2, ">2\r\n+invalidate\r\n*1\r\n+x\r\n$1\r\nv\r\n");
     expect(s, 0, "$1\r\nv\r\n");
 }

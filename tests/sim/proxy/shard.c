@@ -634,12 +634,12 @@ static void take_some(struct connection *c, unsigned count) {
     flush(c);
 }
 
-/* Even a mute shard answers the offer that opens a shared connection. */
+/* Even a mute shard answers the two offers that open a shared connection. */
 static void take(struct connection *c) {
-    static const char offer[] = "*4\r\n$6\r\nCLIENT\r\n$4\r\nCAPA\r\n$9\r\ntorc-halt";
-    size_t len = sizeof(offer) - 1;
-    if (c->shard->mute && c->in_at == 0 && c->in.len >= len && memcmp(c->in.ptr, offer, len) == 0)
-        take_some(c, 1);
+    static const char next[] = "\r\n*4\r\n$6\r\nCLIENT\r\n$4\r\nCAPA\r\n$9\r\ntorc-halt";
+    const char *second = c->in.len ? memmem(c->in.ptr, c->in.len, "\r\n*", 3) : NULL;
+    size_t left = second ? c->in.len - (size_t)(second - c->in.ptr) : 0, len = sizeof(next) - 1;
+    if (c->shard->mute && c->in_at == 0 && left >= len && memcmp(second, next, len) == 0) take_some(c, 2);
     if (!c->shard->mute && c->in.len) take_some(c, UINT32_MAX);
 }
 

@@ -26,9 +26,12 @@ static void sums_follow_their_parts(void **state) {
         }
         if (rng_below(&rng, 2)) {
             part = rng_below(&rng, PARTS);
-            count_table_withdraw(&sums, &parts[part]);
+            count_table_add(&sums, &parts[part], -1);
+            count_table_clear(&parts[part]);
             memset(model[part], 0, sizeof(model[part]));
         }
+        count_table_add(&sums, &parts[part], -1);
+        count_table_add(&sums, &parts[part], 1);
         for (size_t name = 0; name < NAMES; name++) {
             size_t sum = 0;
             for (size_t i = 0; i < PARTS; i++) {
@@ -41,8 +44,10 @@ static void sums_follow_their_parts(void **state) {
         assert_int_equal(sums.count, names);
         assert_true(sums.cap <= 8 * names);
     }
-    for (size_t i = 0; i < PARTS; i++)
-        count_table_withdraw(&sums, &parts[i]);
+    for (size_t i = 0; i < PARTS; i++) {
+        count_table_add(&sums, &parts[i], -1);
+        count_table_clear(&parts[i]);
+    }
     assert_null(sums.cells);
 }
 
