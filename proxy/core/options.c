@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/split.h"
 #include "common/conf/common_options.h"
+#include "common/kernels/glob.h"
 #include "proxy/topology/map_lines.h"
 #include <stdio.h>
 #include <sys/resource.h>
@@ -187,6 +188,34 @@ static void copy_patterns(void *to, const void *from) {
 
 static void release_patterns(void *value) {
     mem_free(*(char **)value);
+}
+
+static unsigned triple_at(const char *at) {
+    return (((uint8_t)at[0] * 37u + (uint8_t)at[1]) * 37 + (uint8_t)at[2]) % 4096;
+}
+
+static void note_triples(struct proxy_options *o) {
+    for (const char *at = o->wait_for_keys; at && *at; at += strcspn(at, " ")) {
+        at += strspn(at, " ");
+        at += strspn(at, "*");
+        if (strcspn(at, " *?[\\") >= 3)
+            o->wait_for_triples[triple_at(at) / 64] |= 1ull << triple_at(at) % 64;
+        else
+            memset(o->wait_for_triples, 0xff, sizeof(o->wait_for_triples));
+    }
+}
+
+/* Scripts and pops ask this, and the default patterns take thousands of instructions. Most names have none of
+ * their triples. */
+bool proxy_settings_await(const struct proxy_options *o, struct slice name) {
+    bool may_match = name.len < 3;
+    for (size_t i = 0; i + 3 <= name.len && !may_match; i++)
+        may_match = o->wait_for_triples[triple_at(name.ptr + i) / 64] >> triple_at(name.ptr + i) % 64 & 1;
+    for (struct slice rest = slice_of(may_match && o->wait_for_keys ? o->wait_for_keys : ""); rest.len;) {
+        struct slice pattern = slice_take_until(&rest, ' ');
+        if (glob_match(pattern.ptr, pattern.len, name.ptr, name.len, false)) return true;
+    }
+    return false;
 }
 
 static const struct conf_custom patterns_type = {.size = sizeof(char *),
@@ -374,6 +403,7 @@ struct proxy_settings *proxy_settings_take(const struct proxy_options *o) {
     s->o.server_password = copy_text(o->server_password);
     s->o.pool_hash_tag = copy_text(o->pool_hash_tag);
     s->o.wait_for_keys = copy_text(o->wait_for_keys);
+    note_triples(&s->o);
     s->o.regional_keys = copy_text(o->regional_keys);
     s->o.site = copy_text(o->site);
     s->o.sentinels = copy_text(o->sentinels);

@@ -45,6 +45,8 @@ struct proxy_options {
     uint64_t hot_key_cache_size; /* of all threads together */
     int hot_key_max_age_ms, hot_key_min_reads;
     char *wait_for_keys; /* patterns, separated by spaces; NULL: none */
+    /* In settings: the bit of the three characters with which each of these begins, behind its stars. */
+    uint64_t wait_for_triples[64];
     char *regional_keys; /* patterns, separated by spaces; NULL: none */
     int regional_interval_ms, regional_max_age_ms;
     int regional_offline_after_ms; /* 0: never */
@@ -123,5 +125,8 @@ const struct conf_option *proxy_option_at(size_t i); /* one after the other; NUL
 
 void proxy_options_register(struct proxy_options *o, struct conf *conf);
 void proxy_options_deinit(struct proxy_options *o); /* map and certificates; strings are the conf's */
+
+/* Whether the key or channel `name` matches wait-for-keys. `o` must belong to settings. */
+bool proxy_settings_await(const struct proxy_options *o, struct slice name);
 
 #endif

@@ -1,19 +1,9 @@
 /* Only a client that is held up is searched for bystanders. A shard may turn out to be silent later, so the
  * client notes the shards of its possible ones. */
 #include "proxy/ordering/wait_for_keys.h"
-#include "common/base/split.h"
 #include "common/commands/keys.h"
-#include "common/kernels/glob.h"
 #include "proxy/clients/walk.h"
 #include "proxy/ordering/scripts.h"
-
-bool wait_for_keys_match(const struct thread *t, struct slice name) {
-    for (struct slice rest = slice_of(t->conf->wait_for_keys ? t->conf->wait_for_keys : ""); rest.len;) {
-        struct slice pattern = slice_take_until(&rest, ' ');
-        if (pattern.len && glob_match(pattern.ptr, pattern.len, name.ptr, name.len, false)) return true;
-    }
-    return false;
-}
 
 struct survey {
     const struct client *client;
@@ -26,7 +16,7 @@ static void survey_key(void *survey, const struct command_spec *spec, struct sli
     struct servers *servers = s->client->servers;
     const struct upstream *u =
         servers_owner(servers, router_command_place(&servers->router, s->client->db, spec, key));
-    s->is_awaited = s->is_awaited || wait_for_keys_match(servers->thread, key);
+    s->is_awaited = s->is_awaited || proxy_settings_await(servers->thread->conf, key);
     s->needs_unavailable |= upstream_is_unavailable(u);
     if (u) s->shards |= u->bit;
 }
@@ -38,7 +28,7 @@ static void survey_command(void *survey, const struct command_words *command, si
         survey_key(s, command->spec, command->argv[1]);
     } else if (command->spec->route_kind == ROUTE_KIND_SUBSCRIPTION) {
         for (int i = 1; i < command->argc; i++)
-            s->is_awaited |= wait_for_keys_match(s->client->thread, command->argv[i]);
+            s->is_awaited |= proxy_settings_await(s->client->thread->conf, command->argv[i]);
     } else {
         walk_keys(command, survey_key, s);
     }
@@ -70,7 +60,7 @@ void wait_for_keys_note_taking(struct client *c, const struct command_words *com
     struct key_refs keys;
     key_refs_init(&keys);
     bool is_awaited = command_keys(spec, command->argv, command->argc, &keys) == KEYS_OK && keys.count &&
-                      wait_for_keys_match(c->thread, command->argv[keys.refs[0].pos]);
+                      proxy_settings_await(c->thread->conf, command->argv[keys.refs[0].pos]);
     key_refs_deinit(&keys);
     if (!is_awaited) return;
     if (!is_script || !c->is_admitted) {
@@ -87,10 +77,10 @@ bool wait_for_keys_insists(const struct client *c, struct slice text, const stru
 }
 
 bool wait_for_keys_names(const struct client *c, const struct command_words *command) {
-    struct survey s = {c, .is_awaited = wait_for_keys_match(c->thread, SLICE(""))};
+    struct survey s = {c, .is_awaited = proxy_settings_await(c->thread->conf, SLICE(""))};
     survey_command(&s, command, 0);
     for (int i = 1; command->spec->route_kind == ROUTE_KIND_SUBSCRIPTION && i < command->argc; i++)
-        s.is_awaited |= wait_for_keys_match(c->thread, command->argv[i]);
+        s.is_awaited |= proxy_settings_await(c->thread->conf, command->argv[i]);
     return s.is_awaited;
 }
 

@@ -15,9 +15,7 @@
 #include "common/commands/across.h"
 #include "proxy/clients/client.h"
 
-/* Whether the key or channel `name` matches wait-for-keys, and whether any command in `text` has such a key
- * or channel. */
-bool wait_for_keys_match(const struct thread *t, struct slice name);
+/* Whether any command in `text` has a key or channel that matches wait-for-keys. */
 bool wait_for_keys_in(const struct client *c, struct slice text);
 bool wait_for_keys_names(const struct client *c, const struct command_words *command); /* one command */
 

@@ -1,5 +1,7 @@
-"""The patterns of `wait-for-keys`. tests/failover has the waits."""
+"""The patterns of `wait-for-keys`. test_outages.py has the rules of the waits."""
 import pytest
+from lib import Deployment
+from lib.resp import ReplyError
 
 CELERY = ["celery", "celery\x06\x163", "celery:9", "celery-task-meta-5f", "app:celery-taskset-meta-5f.j", "unacked_index",
           "_kombu.binding.celery", "5f.reply.celery.pidbox\x06\x166", "/0.celery.pidbox", "/0.celeryev/worker.heartbeat", "celeryev.5f"]
@@ -33,3 +35,18 @@ def test_a_pattern_is_added_to_the_default(sandbox):
     for pattern in ("shop:*", "mail:*"):
         proxy.run("CONFIG", "SET", "wait-for-keys", "defaults " + pattern)
         assert patterns(proxy) == [*default, pattern]
+
+
+@pytest.mark.parametrize("line, awaited", [("defaults", CELERY), ("?x:* **mail [ab]c q", ["ax:1", "shop:mail", "bc", "q"])])
+def test_exactly_the_matching_keys_are_awaited(sandbox, line, awaited):
+    deployment = Deployment(sandbox, {"one": 1}, use_ctl=True, server_options=("--appendonly", "yes"), proxy_options=("--wait-for-keys", line))
+    deployment.start(replicate=False)
+    server, clients = deployment.primary("one"), {key: deployment.proxy.connect() for key in awaited + OTHERS}
+    server.kill()
+    for key, client in clients.items():
+        client.send("GET", key)
+    for key in OTHERS:
+        with pytest.raises(ReplyError, match="CLUSTERDOWN"):
+            clients[key].read()
+    server.start()
+    assert [clients[key].read() for key in awaited] == [None] * len(awaited)

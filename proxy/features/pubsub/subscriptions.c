@@ -34,7 +34,6 @@
 #include "proxy/features/pubsub/subscriptions_int.h"
 #include "proxy/features/tracking/tracking.h"
 #include "proxy/ordering/redirect.h"
-#include "proxy/ordering/wait_for_keys.h"
 #include "proxy/servers/backend.h"
 #include <errno.h>
 
@@ -135,7 +134,7 @@ static void disconnect_from_shard(struct subscriptions *s, const char *name, boo
     if (shard == TOPOLOGY_NONE) return;
     VALUES_EACH(struct channel, ch, &s->channels) {
         bool is_spared =
-            spares_awaited && ch->kind == KIND_PATTERN && wait_for_keys_match(s->thread, name_of(ch));
+            spares_awaited && ch->kind == KIND_PATTERN && proxy_settings_await(s->thread->conf, name_of(ch));
         if (!is_spared && channel_needs_shard(s, ch, shard))
             subscribers_disconnect(s, ch, servers_upstream(s->servers, shard)->bit);
     }
