@@ -1,6 +1,8 @@
 """No build costs a quarter more than Redis and an earlier release. See bill/README.md."""
+import contextlib
 import os
 import pathlib
+import subprocess
 
 import pytest
 
@@ -9,7 +11,8 @@ from beside.bill.cases import CASES, HEALTHY, Case, measure
 from beside.bill.meters import Cost, exactly
 from beside.bill.rule import ACCEPTED, Line, is_regression, lines_of
 from beside.bill.systems import Programs
-from lib import Disks
+from lib import Disks, wait_until
+from lib.usage import Meter, obstacle_to_counting_calls
 
 BILLS = {}  # each is measured once for all tests
 
@@ -68,6 +71,27 @@ def test_short_table_hides_no_regression_of_the_sixth_release():
 @pytest.mark.parametrize("case", CASES, ids=str)
 def test_case(of_build, of_references, case):
     check(lines_of(case, of_build(case), of_references(case)))
+
+
+def test_wakeups_and_system_calls_are_counted(sandbox):
+    """For each byte, cat wakes once, writes and reads."""
+    def wait_for_sleep():
+        wait_until(lambda: ") S " in pathlib.Path(f"/proc/{cat.pid}/stat").read_text(encoding="ascii"), "cat waits for a byte")
+
+    def echo():
+        cat.stdin.write(b"x")
+        assert cat.stdout.read(1) == b"x"
+        wait_for_sleep()
+
+    if obstacle := obstacle_to_counting_calls():
+        pytest.skip("the bill has no system calls here: " + obstacle)
+    cat = sandbox.spawn("cat", "cat", stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0).popen
+    echo()
+    with contextlib.closing(Meter(cat.pid, counts_calls=True)) as meter:
+        for _ in range(20):
+            echo()
+        usage = meter.take()
+    assert 19 <= usage.wakeups <= 21 and 39 <= usage.calls <= 41, usage  # the state shows a sleep just before it is counted
 
 
 def test_the_recorded_counts_are_those_of_the_references(of_references):

@@ -21,6 +21,7 @@ Bill = dict[str, Costs]  # by workload, or by mix
 CHANNEL = "bystanders"
 BYSTANDERS = {"reader": ("GET", "{%s}settings" % SLOT_0_KEY), "publisher": ("PUBLISH", CHANNEL, "hello"),
               "writer": ("INCR", "{%s}visits" % SLOT_0_KEY)}
+LONE_REQUESTS = {"set": ("SET", "page", "v" * 273), "get": ("GET", "page")}
 ROUNDS = 10
 
 
@@ -40,14 +41,15 @@ MIXES = {
 class Case(NamedTuple):
     system: str
     trouble: str = "healthy"
-    mix: str = "all"
+    mix: str = "all"  # of MIXES, or "lone" for LONE_REQUESTS
 
     def __str__(self) -> str:
         return "-".join(self[:2] if self.mix == "all" else self)
 
 
 HEALTHY = [Case("server"), Case("machines"), Case("shards")]
-CASES = [*HEALTHY, Case("server", "stalled_disk"), Case("cache", "slow_reader"),
+CASES = [*HEALTHY, *(case._replace(mix="lone") for case in HEALTHY),
+         Case("server", "stalled_disk"), Case("cache", "slow_reader"),
          Case("machines", "stalled_disk"), Case("machines", "stalled_disk", "messages"),
          Case("machines", "silent_replica"), Case("machines", "silent_replica", "messages"),
          Case("machines", "slow_reader"), Case("shards", "dead_shard")]
@@ -115,7 +117,10 @@ def measure(outer: Sandbox, programs: Programs, case: Case) -> Bill:
     with Sandbox(folder, programs.server.parent, outer.engine, str(programs.server)) as sandbox:
         system = System(sandbox, programs, Disks(sandbox) if trouble and trouble.needs_disks else None)
         SYSTEMS[case.system](system)
-        bill = {case.mix: run_mix(system, trouble, MIXES[case.mix])} if trouble else run_each(system)
+        if case.mix == "lone":
+            bill = {name: meters.lone_request(system, command) for name, command in LONE_REQUESTS.items()}
+        else:
+            bill = {case.mix: run_mix(system, trouble, MIXES[case.mix])} if trouble else run_each(system)
         system.target.kill()
     shutil.rmtree(folder)
     return bill

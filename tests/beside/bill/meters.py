@@ -3,6 +3,7 @@ import contextlib
 import pathlib
 import re
 import select
+import statistics
 import threading
 import time
 from collections.abc import Iterator, Sequence
@@ -12,12 +13,14 @@ from typing import NamedTuple
 from lib import TIMEOUT_S, Connection, wait_until
 from lib.disks import MB
 from lib.nodes import Node
+from lib.usage import Meter, Usage, obstacle_to_counting_calls, total_of
 
 from .systems import System
 
 BACKGROUND_BYTES_PER_S = 300  # pings, marks in the file, and confirmations of receipts
 BACKGROUND_DELAY_S = 2  # what belongs to earlier requests may come this late
 SAMPLE_S = 0.02
+LONE_REQUESTS = 40
 IDLE_MAX_S = 3  # a longer wait lasts as long as its trouble, so it says nothing more about the programs
 
 
@@ -156,3 +159,30 @@ def bystanders(system: System, commands: dict[str, tuple], costs: Costs) -> Iter
         costs["wait of " + name] = Cost(min(wait.idle_s, IDLE_MAX_S), wait.clock_s)
         if system.replies_cpu_s:
             costs["work before " + name] = exactly(wait.cpu_s / system.replies_cpu_s)
+
+
+# --- wake-ups and system calls ---
+
+def lone_request(system: System, command: tuple) -> Costs:
+    """Of a request that finds all threads asleep, so that it shares no wake-up with another, however busy the machine is.
+    Periods without a request show what the processes do as time passes."""
+    def take() -> dict[str, Usage]:
+        wait_until(lambda: is_idle(system) and is_idle(system), "all threads sleep", pause_s=0.001)  # one look can miss a hand-over
+        return {role: total_of(meter.take() for meter in group) for role, group in meters.items()}
+
+    def cost_of(role: str, field: str) -> Cost:
+        deciles = statistics.quantiles((getattr(usage[role], field) for usage in with_request), n=10)
+        return Cost(max(deciles[1] - statistics.median(getattr(usage[role], field) for usage in without), 0), deciles[-2])
+
+    connection, with_request, without = system.connect(), [], []
+    counts_calls = not obstacle_to_counting_calls()
+    connection.run(*command)
+    with contextlib.ExitStack() as stack:
+        meters = {role: [stack.enter_context(contextlib.closing(Meter(process.pid, counts_calls))) for process in processes]
+                  for role, processes in system.processes.items() if processes and role != "sentinel"}
+        for _ in range(LONE_REQUESTS):
+            without.append(take())
+            connection.run(*command)
+            with_request.append(take())
+    fields = {"wake-ups": "wakeups", **({"calls": "calls"} if counts_calls else {})}
+    return {f"{figure} of {role}": cost_of(role, field) for role in meters for figure, field in fields.items()}

@@ -9,7 +9,7 @@ from .workloads import WORKLOADS
 
 FACTOR = 1.25
 # By the first word of a figure, in its unit: differences that chance or another build can cause.
-SLACK = {"file": 0, "stream": 0, "payload": 0, "memory": 8, "wait": 1, "work": 3}
+SLACK = {"file": 0, "stream": 0, "payload": 0, "memory": 8, "wait": 1, "work": 3, "wake-ups": 0.5, "calls": 1}
 
 
 class Line(NamedTuple):
