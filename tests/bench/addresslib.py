@@ -1,15 +1,18 @@
 """Starts deployments, for the programs that measure through their addresses."""
 
 import contextlib
+import os
 import pathlib
 import subprocess
 import tempfile
+from collections.abc import Iterator
 from typing import NamedTuple
 
 import benchlib as b
-from lib import Sandbox, ports, wait_until
-from lib.file_deployment import FileDeployment, running_in
+from lib import Sandbox, ports
+from lib.file_deployment import running_in
 
+CORES = sorted(os.sched_getaffinity(0))[:2]
 # What `up` writes on one core, but on loopback and with free ports.
 FILE = """machines: [127.0.0.1]
 folder: .
@@ -40,6 +43,13 @@ class Address(NamedTuple):
     hosts: tuple[str, ...] = ("127.0.0.1",)
 
 
+@contextlib.contextmanager
+def on_server_core() -> Iterator[None]:
+    os.sched_setaffinity(0, CORES[:1])  # children inherit it
+    yield
+    os.sched_setaffinity(0, CORES[-1:])
+
+
 def resident_bytes(address: Address) -> int:
     """Of all its processes. The memory that they share, and the code of each program, count once."""
     def kb(pid: int, file: str, field: str) -> int:
@@ -57,13 +67,14 @@ def share_priority(pids: list[int]) -> None:
             pathlib.Path(f"/proc/{pid}/autogroup").write_text(nice, "ascii")
 
 
-def processes_in(*folders: pathlib.Path) -> dict[int, str]:
-    """The role of each process that `up` runs in these folders, with a proxy first."""
-    roles = {}
-    for pids in map(running_in, folders):
-        parent = int(pathlib.Path(f"/proc/{pids['proxy']}/stat").read_text("ascii").split()[3])
-        roles |= {pids["proxy"]: "proxy", **{pid: name.partition("-")[0] for name, pid in pids.items()}, parent: "ctl"}
-    return roles
+def parent_of(pid: int) -> int:
+    return int(pathlib.Path(f"/proc/{pid}/stat").read_text("ascii").split()[3])
+
+
+def processes_in(folder: pathlib.Path) -> dict[int, str]:
+    """The role of each process that `up` runs in this folder, with the proxy first."""
+    pids = running_in(folder)
+    return {pids["proxy"]: "proxy", **{pid: name.partition("-")[0] for name, pid in pids.items()}, parent_of(pids["proxy"]): "ctl"}
 
 
 def start_deployment(stack: contextlib.ExitStack, build: str, title: str, shards: int, colocates: bool = True,
@@ -90,30 +101,3 @@ def start_deployment(stack: contextlib.ExitStack, build: str, title: str, shards
 
 def open_sandbox(stack: contextlib.ExitStack, build: str) -> Sandbox:
     return stack.enter_context(Sandbox(stack.enter_context(tempfile.TemporaryDirectory(prefix="machines-", dir=b.build_dir())), build))
-
-
-def start_machines(sandbox: Sandbox, title: str) -> Address:
-    """One shard on three loopback addresses, each with a server, a sentinel and a proxy."""
-    deployment = FileDeployment(sandbox, password=None, shards=1, replicas=2, options={"save": '""', "appendonly": "no"},
-                                proxy_options={"threads": 1})
-    del deployment.settings["down-after-milliseconds"]  # the users' default instead of the tests'
-    deployment.write()
-    deployment.up()
-    wait_until(lambda: deployment[0].ctl("check", check=False).returncode == 0, "the three machines are healthy")
-    roles = processes_in(*(machine.folder for machine in deployment.machines))
-    share_priority(list(roles))
-    return Address(title, deployment.settings["ports"]["proxy"], tuple(roles), 1, roles=tuple(roles.values()),
-                   hosts=tuple(machine.host for machine in deployment.machines))
-
-
-def start_replicated_peer(sandbox: Sandbox, kind: str) -> Address:
-    """A primary, two replicas and three sentinels. Clients talk to the primary."""
-    program = b.binary_of(kind)
-    primary = sandbox.server(program=program)
-    replicas = [sandbox.server("--replicaof", primary.host, primary.port, program=program) for _ in range(2)]
-    wait_until(lambda: all(replica.follows(primary) for replica in replicas), "the replicas are in sync")
-    sentinels = [sandbox.sentinel(program=program, config=[f"sentinel monitor main {primary.host} {primary.port} 2"]) for _ in range(3)]
-    wait_until(lambda: all(sentinel.info("sentinel")["master0"].items() >= {"slaves": 2, "sentinels": 3}.items() for sentinel in sentinels),
-               "the sentinels know the replicas and each other")
-    return Address(b.TITLES[kind], primary.port, tuple(node.pid for node in (primary, *replicas, *sentinels)),
-                   roles=3 * ("server",) + 3 * ("sentinel",))

@@ -6,7 +6,7 @@
 #   BENCH_HELPERS  further targets to build            BENCH_SCRIPT   another script
 #   BENCH_THEN     what follows a run without ARGS
 
-bench: ## all performance targets, for the manual; with ARGS, tests/bench/run
+bench: ## all performance targets, for the manual, or only PARTS; with ARGS, tests/bench/run
 bench-applications: ## five job queues and a session store, beside Redis 8.8
 bench-commands: ## every command in each encoding, beside Redis 8.8 and Valkey 9.1
 bench-dashboards: ## long queries and exports in a full cache, through a failover
@@ -15,10 +15,11 @@ bench-encrypted: ## what TLS costs, beside Redis with the same certificates
 bench-failover: ## how long a group is without a primary that dies
 bench-files: ## bytes written, disk space and starts of a session store, beside Redis 8.8
 bench-floor: ## CPU above ok_server's, beside both peers, and the cost of hash slots
+bench-forms: ## one server and failover, at ordinary and full load (BASELINE=another build); needs root
 bench-libraries: ## the memory of what real libraries write, beside both peers
 bench-limits: ## what a rate limit costs, beside INCR and the peers' scripts
 bench-migration: ## moving a third of five million keys, beside both peers
-bench-mixes: ## five mixes from public sources, on a server, shards and three machines
+bench-mixes: ## five mixes from public sources, on one server and on shards
 bench-persistence: ## what durability costs, beside both peers and the disk's own rate
 bench-proxy: ## the proxy beside nutcracker, and transactions (BASELINE=another build)
 bench-queues: ## job queues through the proxy, beside the same work with a hash tag
@@ -30,19 +31,19 @@ bench-sites: ## regional counters and writes at home, with sites 200 ms apart; n
 bench-watching: ## what sentinels spend on a thousand groups
 bench-workloads: ## a session store, a leaderboard and a cache, beside both peers
 
-bench bench-applications bench-libraries: BENCH_LISTS := applications
+bench bench-applications bench-forms bench-libraries: BENCH_LISTS := applications
 bench-disk bench-search: BENCH_LISTS = $@
 
 bench bench-commands bench-floor bench-limits bench-migration bench-mixes bench-persistence bench-replication \
     bench-libraries bench-search bench-workloads: BENCH_PEERS := redis8 valkey
-bench-applications bench-files bench-queues: BENCH_PEERS := redis8
+bench-applications bench-files bench-forms bench-queues: BENCH_PEERS := redis8
 bench-disk: BENCH_PEERS := kvrocks
 
 bench: BENCH_HELPERS := bench-programs
 bench-commands bench-floor: BENCH_HELPERS := build/release/ok_server
 bench-watching: BENCH_HELPERS := build/release/crowd
 
-bench: BENCH_SCRIPT := $(if $(ARGS),run,whole)
+bench: BENCH_SCRIPT := $(if $(ARGS),run,whole $(PARTS))
 bench-commands: BENCH_SCRIPT := all_commands
 bench-libraries: BENCH_SCRIPT := library_memory
 bench-site-links: BENCH_SCRIPT := site_links.py

@@ -278,23 +278,32 @@ def load_build():
     compile_program("load", ["-luring", "-lssl", "-lcrypto", "-lm"])
 
 
-def load(server, commands, core=None, **options):
-    """Runs the load generator against a server; returns its report. Raises on any problem in the run. A tuple repeats its option."""
+def load(server, commands, core=None, window=None, **options):
+    """Runs the load generator against a server; returns its report. Raises on any problem in the run. A tuple repeats its option.
+    `window` is a context manager. It is entered after the primer and left after the last reply, and replaces the generator's meters."""
     if isinstance(commands, str):
         commands = [commands]
     arguments = [LOAD_BINARY]
-    if server is not None:
+    if window:
+        arguments += ["--port", str(server.port), "--pause=1"]
+    elif server is not None:
         arguments += ["--port", str(server.port), *("--pid=%d" % pid for pid in getattr(server, "pids", None) or [server.pid])]
     for command in commands:
         arguments += ["--command", command]
     for name, value in options.items():
         arguments += ["--%s=%s" % (name.replace("_", "-"), one) for one in (value if isinstance(value, tuple) else [value])]
     pin = (lambda: os.sched_setaffinity(0, {core})) if core is not None else None
-    run = subprocess.run(arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE, preexec_fn=pin)
+    with subprocess.Popen(arguments, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, preexec_fn=pin) as run:
+        first = run.stdout.read(1)  # of the report, unless the generator pauses
+        if first == b"\n":
+            with window:
+                run.stdin.write(b"\n")
+                first = run.stdout.read(1)
+        output, errors = run.communicate()
     who = server.title if server is not None else "the probe"
-    if not run.stdout.strip():
-        raise BenchError("load on %s: %s" % (who, run.stderr.decode(errors="replace").strip()))
-    report = json.loads(run.stdout)
+    if not (first + output).strip():
+        raise BenchError("load on %s: %s" % (who, errors.decode(errors="replace").strip()))
+    report = json.loads(first + output)
     if run.returncode != 0:
         raise BenchError("load on %s, %s: %s" % (who, report["name"][:60], report.get("problem")))
     return report

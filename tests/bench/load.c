@@ -45,7 +45,7 @@ struct options {
     double seconds, warmup_s, probe_s, rate; /* rate: requests a second at most, 0: as many as go */
     double zipf;
     enum net_engine engine;
-    bool pairs, sends, tls, hold, scheduled, at_rest, stagger;
+    bool pairs, sends, tls, hold, scheduled, at_rest, stagger, pause;
     uint16_t port;
     pid_t pids[PIDS_MAX];
     unsigned pids_len;
@@ -286,7 +286,9 @@ static void run(struct load *l, struct mark *from, struct mark *to) {
     bool from_marked = l->o.warmup_s <= 0, to_marked = false;
     l->measuring = from_marked;
     mark_take(l, from);
-    l->begin_ns = begin;
+    /* After a primer, the rate goes on from the requests that were already sent. */
+    l->begin_ns = begin - (l->o.rate > 0 ? (uint64_t)((double)l->issued / l->o.rate * 1e9) : 0);
+    l->paced_len = 0;
     for (unsigned i = 0; i < l->o.connections; i += l->o.pairs ? 2 : 1)
         lane_issue(l, i);
     while (!finished(l)) {
@@ -308,6 +310,15 @@ static void run(struct load *l, struct mark *from, struct mark *to) {
     if (!to_marked) mark_take(l, to);
 }
 
+/* With --pause: prints an empty line, and waits for a byte. Meanwhile the caller reads its own meters. */
+static void wait_for_caller(const struct load *l) {
+    char byte;
+    if (!l->o.pause || l->closed || l->malformed) return;
+    if (write(1, "\n", 1) != 1) exit(2);
+    while (read(0, &byte, 1) < 0 && errno == EINTR) {
+    }
+}
+
 /* Runs the primer to its last reply, and then the requests that count. */
 static void run_primed(struct load *l, struct mark *from, struct mark *to) {
     uint64_t counted = l->o.requests;
@@ -315,7 +326,9 @@ static void run_primed(struct load *l, struct mark *from, struct mark *to) {
     run(l, from, to);
     l->o.requests += counted;
     l->latency = (struct stat_histogram){0};
+    wait_for_caller(l);
     run(l, from, to);
+    wait_for_caller(l);
 }
 
 /* ---- the report ---- */
@@ -455,6 +468,7 @@ static void usage(FILE *out) {
         "  --connections N     (50)      --pipeline N   requests under way on each (1)\n"
         "  --requests N        at most; --seconds S  at most; --warmup S  before it counts\n"
         "  --primer N          so many requests before the --requests that count\n"
+        "  --pause 1           with --primer: before and after those, print a line and read a byte\n"
         "  --at-rest 1         read the CPU time only while --pid sleeps: exact for a few --requests\n"
         "  --reply-bytes N     the expected size of a reply, for the receive buffers (64)\n"
         "  --rate N            requests a second at most, of all connections together\n"
@@ -494,17 +508,23 @@ static enum net_engine engine_arg(const char *text) {
 
 static void options_parse(struct options *o, int argc, char **argv) {
     static const struct option known[] = {
-        {"command", 1, 0, 'c'},     {"host", 1, 0, 'H'},        {"port", 1, 0, 'p'},
-        {"pid", 1, 0, 'P'},         {"connections", 1, 0, 'n'}, {"pipeline", 1, 0, 'd'},
-        {"requests", 1, 0, 'r'},    {"seconds", 1, 0, 's'},     {"warmup", 1, 0, 'w'},
-        {"keyspace", 1, 0, 'k'},    {"sequence", 1, 0, 'q'},    {"seed", 1, 0, 'S'},
-        {"subscribers", 1, 0, 'u'}, {"channel", 1, 0, 'C'},     {"engine", 1, 0, 'e'},
-        {"name", 1, 0, 'N'},        {"timeout", 1, 0, 't'},     {"idle-probe", 1, 0, 'i'},
-        {"pairs", 1, 0, 'b'},       {"rate", 1, 0, 'R'},        {"sends", 1, 0, 'o'},
-        {"tls", 1, 0, 'T'},         {"login", 1, 0, 'l'},       {"handshakes", 1, 0, 'a'},
-        {"hold", 1, 0, 'O'},        {"scheduled", 1, 0, 'D'},   {"primer", 1, 0, 'M'},
-        {"at-rest", 1, 0, 'A'},     {"reply-bytes", 1, 0, 'B'}, {"zipf", 1, 0, 'z'},
-        {"stagger", 1, 0, 'g'},     {"help", 0, 0, 'h'},        {0},
+        {"command", 1, 0, 'c'},     {"host", 1, 0, 'H'},
+        {"port", 1, 0, 'p'},        {"pid", 1, 0, 'P'},
+        {"connections", 1, 0, 'n'}, {"pipeline", 1, 0, 'd'},
+        {"requests", 1, 0, 'r'},    {"seconds", 1, 0, 's'},
+        {"warmup", 1, 0, 'w'},      {"keyspace", 1, 0, 'k'},
+        {"sequence", 1, 0, 'q'},    {"seed", 1, 0, 'S'},
+        {"subscribers", 1, 0, 'u'}, {"channel", 1, 0, 'C'},
+        {"engine", 1, 0, 'e'},      {"name", 1, 0, 'N'},
+        {"timeout", 1, 0, 't'},     {"idle-probe", 1, 0, 'i'},
+        {"pairs", 1, 0, 'b'},       {"rate", 1, 0, 'R'},
+        {"sends", 1, 0, 'o'},       {"tls", 1, 0, 'T'},
+        {"login", 1, 0, 'l'},       {"handshakes", 1, 0, 'a'},
+        {"hold", 1, 0, 'O'},        {"scheduled", 1, 0, 'D'},
+        {"primer", 1, 0, 'M'},      {"at-rest", 1, 0, 'A'},
+        {"reply-bytes", 1, 0, 'B'}, {"zipf", 1, 0, 'z'},
+        {"stagger", 1, 0, 'g'},     {"pause", 1, 0, 'U'},
+        {"help", 0, 0, 'h'},        {0},
     };
     *o = (struct options){.zipf = 0.99,
                           .channel = "bench",
@@ -560,6 +580,7 @@ static void options_parse(struct options *o, int argc, char **argv) {
         case 'B': o->reply_bytes = (uint64_t)number_arg(name, optarg, 1, 1e10); break;
         case 'z': o->zipf = number_arg(name, optarg, 0, 10); break;
         case 'g': o->stagger = number_arg(name, optarg, 0, 1) > 0; break;
+        case 'U': o->pause = number_arg(name, optarg, 0, 1) > 0; break;
         case 'h': usage(stdout); exit(0);
         default: usage(stderr); exit(2);
         }
@@ -572,7 +593,7 @@ static void options_parse(struct options *o, int argc, char **argv) {
     }
     if (optind != argc || !o->port || !o->commands_len || (!o->requests && o->seconds <= 0) ||
         (o->scheduled && o->rate <= 0) || (o->at_rest && !o->pids_len) || (o->primer && o->seconds > 0) ||
-        o->zipf == 1) {
+        (o->pause && !o->primer) || o->zipf == 1) {
         usage(stderr);
         exit(2);
     }

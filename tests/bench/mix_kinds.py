@@ -1,7 +1,9 @@
-"""The loads of tests/bench/mixes. README.md names their public sources, and says what is our own choice."""
+"""The loads of tests/bench/mixes and tests/bench/forms. README.md names their public sources, and says what is our own choice."""
 
 import random
-from typing import NamedTuple
+from typing import Any, NamedTuple
+
+import benchlib as b
 
 
 class Data(NamedTuple):
@@ -71,3 +73,17 @@ COMMANDS = {
     "mget": Mix("MGET of 24 keys", CACHED, {"MGET" + " content:__zipf__" * 24: 1}, "*", 400, requests=6000, zipf=1.21, reply_bytes=7000),
     "get": Mix("GET", CACHED, {"GET content:__rand__": 1}, "$", 200),
     "set": Mix("SET", CACHED, {f"SET content:__rand__ {CACHED_VALUE} EX 86400": 1}, "+", 200)}
+
+
+def fill(address: Any, data: Data, keys: int) -> None:
+    """`address` has a title, hosts and a port, here and below."""
+    for command in data.fills:
+        b.load(address, command, host=address.hosts, connections=8, pipeline=128, requests=keys, keyspace=keys)
+
+
+def send(address: Any, mix: Mix, **options: Any) -> dict[str, Any]:
+    report: dict[str, Any] = b.load(address, mix.commands(), name=mix.title, host=address.hosts, connections=mix.connections, stagger=1,
+                                    pipeline=mix.pipeline, zipf=mix.zipf, pairs=int(mix.pairs), reply_bytes=mix.reply_bytes, **options)
+    if report["nulls"] or not set(report["types"]) <= set(mix.replies):
+        raise b.BenchError(f"{address.title} answers {mix.title} with {report['types']} and {report['nulls']} nulls")
+    return report
