@@ -199,6 +199,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     if (index == 0) {
         w->servers.on_record = shared_options_follow;
         publisher_create(&w->servers);
+        w->servers.is_successor = is_successor(w);
         sentinels_create(&w->servers);
         w->function_sync = function_sync_create(&w->servers);
         w->repair = repair_create(&w->servers, copies_wake);

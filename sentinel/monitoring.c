@@ -1,9 +1,11 @@
 /* The metrics are INFO's fields and the findings of the health checks. Unlike SENTINEL HEALTH, a scrape
  * starts no probes: it uses the results of the periodic ones. */
 #include "sentinel/monitoring.h"
+#include "common/health/proxy_list.h"
 #include "common/health/redundancy.h"
 #include "common/metrics/prometheus.h"
 #include "common/service/info_metrics.h"
+#include "sentinel/clients/proxies.h"
 #include "sentinel/health/health.h"
 
 static const struct command_context *monitored_context(struct monitoring *m) {
@@ -44,10 +46,21 @@ static void write_health(const struct command_context *ctx, struct buf *page) {
                       "Sentinels that have proved that they can vote.", health_usable_voters(&h));
 }
 
+static void write_proxies(const struct command_context *ctx, struct buf *page) {
+    struct buf text = {0};
+    struct proxy_list list;
+    clients_list_proxies(ctx->clients, &text);
+    proxy_list_read(&list, buf_slice(&text));
+    proxy_list_metrics(&list, page);
+    proxy_list_deinit(&list);
+    buf_deinit(&text);
+}
+
 static void scrape(struct monitoring *m, struct http_request *request) {
     struct buf page = {0};
     info_metrics_write(&monitored_context(m)->info, 0, &page);
     write_health(monitored_context(m), &page);
+    write_proxies(monitored_context(m), &page);
     struct site_statuses sites;
     controller_site_statuses(monitored_context(m)->controller, &sites);
     site_statuses_metrics(&sites, &page);

@@ -1,4 +1,5 @@
 /* Reads facts from X.509 certificates: the serial number and end of our own, and the names of a peer's. */
+#include "common/base/crc.h"
 #include "common/io/io_tls_int.h"
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
@@ -22,13 +23,34 @@ static void note(struct io_tls_certificate *out, const X509 *certificate) {
     BN_free(number);
 }
 
+static uint64_t issuer_checksum(X509 *certificate) {
+    if (certificate == NULL) return 0;
+    const ASN1_OCTET_STRING *key = X509_get0_authority_key_id(certificate);
+    uint64_t of_name = X509_issuer_name_hash(certificate);
+    return key ? crc64(of_name, ASN1_STRING_get0_data(key), (size_t)ASN1_STRING_length(key)) : of_name;
+}
+
+static uint64_t signature_checksum(const X509 *certificate) {
+    const ASN1_BIT_STRING *signature = NULL;
+    if (certificate) X509_get0_signature(&signature, NULL, certificate);
+    return signature ? crc64(0, ASN1_STRING_get0_data(signature), (size_t)ASN1_STRING_length(signature)) : 0;
+}
+
 void io_tls_note_certificates(struct io_tls_context *context) {
     struct io_tls_certificate *all = context->certificates;
     if (context->accepts) note(&all[IO_TLS_ROLE_SERVER], SSL_CTX_get0_certificate(context->accepts));
     note(&all[IO_TLS_ROLE_CLIENT], SSL_CTX_get0_certificate(context->connects));
     STACK_OF(X509_OBJECT) *cas = X509_STORE_get0_objects(SSL_CTX_get_cert_store(context->connects));
-    for (int i = 0; i < sk_X509_OBJECT_num(cas); i++)
-        note(&all[IO_TLS_ROLE_CA], X509_OBJECT_get0_X509(sk_X509_OBJECT_value(cas, i)));
+    context->authorities = (uint32_t)issuer_checksum(SSL_CTX_get0_certificate(context->connects));
+    for (int i = 0; i < sk_X509_OBJECT_num(cas); i++) {
+        const X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(cas, i));
+        note(&all[IO_TLS_ROLE_CA], ca);
+        context->authorities ^= (uint32_t)signature_checksum(ca);
+    }
+}
+
+uint32_t io_tls_context_authorities(const struct io_tls_context *context) {
+    return context->authorities;
 }
 
 const struct io_tls_certificate *io_tls_context_certificate(const struct io_tls_context *context,

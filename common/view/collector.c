@@ -124,7 +124,8 @@ static void poll_all(struct collector *c) {
     unsigned of_sentinel = QUERY_BIT(QUERY_RECORD),
              of_servers = QUERY_BIT(QUERY_INFO) | QUERY_BIT(QUERY_LATENCY);
     if (is_watched(c)) {
-        of_sentinel |= QUERY_BIT(QUERY_PLAN) | QUERY_BIT(QUERY_FAILOVERS) | QUERY_BIT(QUERY_HEALTH);
+        of_sentinel |= QUERY_BIT(QUERY_PLAN) | QUERY_BIT(QUERY_FAILOVERS) | QUERY_BIT(QUERY_PROXIES) |
+                       QUERY_BIT(QUERY_HEALTH);
         if (c->record.group_count) of_sentinel |= QUERY_BIT(QUERY_SENTINELS);
         if (sites_list(&c->record).count) of_sentinel |= QUERY_BIT(QUERY_SITES);
         of_servers |= QUERY_BIT(QUERY_SLOW) | QUERY_BIT(QUERY_HOT) | QUERY_BIT(QUERY_BIG);

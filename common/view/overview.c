@@ -302,6 +302,8 @@ static void describe_deployment(struct overview *o, const struct collector *c) {
         o->sentinels[o->sentinel_count].zone = text_of(o, slice_of(s->zone));
         o->sentinels[o->sentinel_count].state = sentinel_state(poller_reply(p, QUERY_SENTINELS), s->id);
     }
+    proxy_list_read(&o->proxies, resp_first_token(poller_reply(p, QUERY_PROXIES)).text);
+    o->proxies_note = refusal_of(o, p, QUERY_PROXIES);
     site_statuses_read(&o->sites, poller_reply(p, QUERY_SITES));
     if (poller_error(p, QUERY_SITES).len)
         findings_add(&o->findings, FINDING_NOTICE, NULL, "The sites cannot be shown: %s",
@@ -383,6 +385,7 @@ void overview_init(struct overview *o, const struct collector *c) {
     *o = (struct overview){.collector = c,
                            .unchecked = "",
                            .plan_note = "",
+                           .proxies_note = "",
                            .hot.note = "",
                            .big.note = "",
                            .slow.note = "",
@@ -399,6 +402,7 @@ void overview_init(struct overview *o, const struct collector *c) {
 
 void overview_deinit(struct overview *o) {
     findings_deinit(&o->findings);
+    proxy_list_deinit(&o->proxies);
     for (size_t i = 0; i < o->owned_count; i++)
         mem_free(o->owned[i]);
     mem_free((void *)o->owned);

@@ -4,6 +4,7 @@
 #define TORC_VIEW_OVERVIEW_H
 
 #include "common/health/findings.h"
+#include "common/health/proxy_list.h"
 #include "common/moves/plan_reply.h"
 #include "common/sites/site_status.h"
 #include "common/view/collector.h"
@@ -81,6 +82,8 @@ struct overview {
         const char *state; /* "up", "down" or "unknown" */
     } sentinels[2 * RECORD_SENTINELS_MAX];
     unsigned sentinel_count;
+    struct proxy_list proxies;
+    const char *proxies_note; /* why the sentinel does not list them; "": it does, or is down */
     struct site_statuses sites;
     struct plan_status plan;
     const char *plan_note;

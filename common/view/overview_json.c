@@ -182,6 +182,8 @@ void overview_json(const struct overview *o, struct json *j) {
     json_string(j, "unchecked", o->unchecked);
     findings_json(j, &o->findings);
     write_shards(o, j);
+    proxy_list_json(&o->proxies, j);
+    json_string(j, "proxies_note", o->proxies_note);
     write_slots(&c->record, j);
     write_changes(o, j);
     write_keys(&o->hot, "hot_keys", "hits", j);

@@ -31,6 +31,7 @@ static const struct {
     [QUERY_FAILOVERS] = {1, {"SENTINEL", "FAILOVERS"}},
     [QUERY_SENTINELS] = {1, {"SENTINEL", "SENTINELS"}},
     [QUERY_SITES] = {1, {"SENTINEL", "SITES"}},
+    [QUERY_PROXIES] = {2, {"SENTINEL", "PROXIES"}},
     [QUERY_HEALTH] = {2, {"SENTINEL", "HEALTH"}}, /* it makes every process write to its disk */
 };
 

@@ -17,6 +17,7 @@ enum query {
     QUERY_FAILOVERS,
     QUERY_SENTINELS,
     QUERY_SITES,
+    QUERY_PROXIES,
     QUERY_HEALTH,
     QUERIES
 };

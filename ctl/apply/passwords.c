@@ -304,6 +304,7 @@ void passwords_compare(struct apply *a) {
     bool opens = memchr(a->loses_password, true, sizeof(a->loses_password));
     a->passwords_match = !found.lacks && !found.has_surplus && !found.sends_other && !opens;
     a->c->deployment->sends_last_password |= a->passwords_match && a->obstacles.count == 0;
+    local_proxies_compare(a, found.has_surplus || a->is_open[PROCESS_SERVER] || a->is_open[PROCESS_SENTINEL]);
     if (a->passwords_match) return;
     LAYOUT_FOR(p, &a->layout) {
         if (p->state != LAYOUT_LEAVES && observed_of(a, p)->answers) process_require_config_file(a, p);

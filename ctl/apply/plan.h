@@ -9,10 +9,11 @@
 #include "ctl/deployment/machine.h"
 
 struct apply_options {
-    bool shrink;   /* --yes also covers steps that put data at risk, or protect it less */
-    bool revert;   /* a file may be older than the one that was applied last; implies `shrink`, except for a
-                      history */
-    bool force;    /* a restart may interrupt the clients of a group that has no replica to spare */
+    bool shrink; /* --yes also covers steps that put data at risk, or protect it less */
+    bool revert; /* a file may be older than the one that was applied last; implies `shrink`, except for a
+                    history */
+    bool force;  /* a restart may interrupt the clients of a group that has no replica to spare, and a change
+                    of passwords may lock out local proxies */
     bool no_local; /* start and stop nothing on this machine */
     /* Runs another command of torc-ctl, whose name is words[0], and returns its exit code. */
     int (*run_command)(struct ctl *c, int count, char **words);
@@ -168,6 +169,9 @@ bool members_await(struct apply *a, const char *group);
 bool successors_fit(struct apply *a, const struct layout_process *primary);
 void sites_compare(struct apply *a);
 void passwords_compare(struct apply *a);
+/* Names the local proxies that need the file's last password. If the run `refuses_more` logins than before,
+ * one that it would lock out is an obstacle. */
+void local_proxies_compare(struct apply *a, bool refuses_more);
 /* After a comparison: if a restart has put new passwords in force, revokes the earlier ones in the record. */
 void passwords_note(struct apply *a);
 

@@ -28,6 +28,7 @@ const struct ctl_command ctl_commands[] = {
      "  [--shrink]\twith --yes, also put data at risk or protect it less\n"
      "  [--revert]\tthe same, unless history is lost, even if a later version of the file was applied\n"
      "  [--force]\trestart shards that have no replica to spare, if an option needs it\n"
+     "  [--force]\talso: remove a password that local proxies still use\n"
      "  [--no-local]\tstart and stop nothing on this machine\n"},
     {"attach", CTL_TOPIC_RUN, ctl_attach, 0, -1, CTL_OPENS_FILE | CTL_HAS_DRY_RUN,
      "attach host[:port] …\tgive an application's machine its own proxy; the hosts have the sentinels\n"

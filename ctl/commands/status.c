@@ -9,6 +9,7 @@
 #include "ctl/deployment/file.h"
 #include "ctl/deployment/placement.h"
 #include "ctl/deployment/proxies.h"
+#include "ctl/deployment/proxy_steps.h"
 #include <stdio.h>
 
 #define LOCAL_SERVER "127.0.0.1:6379"
@@ -68,6 +69,7 @@ static int show_deployment(struct ctl *c, enum fails_on fails_on) {
         view_complete_fixes(&v.findings);
     }
     if (ok && c->attachment) local_proxy_check(c, &v.record, &v.findings);
+    if (ok && view_list_proxies(&v, &c->link)) proxy_steps_check(c, &v);
     c->lacks_majority = false; /* the findings say so */
     if (ok && c->json)
         view_print_json(&v);

@@ -8,6 +8,7 @@
 #include "ctl/deployment/includes.h"
 #include "ctl/deployment/layout.h"
 #include "ctl/deployment/machine_setup.h"
+#include "ctl/deployment/proxy_steps.h"
 #include "ctl/upgrade/rolling.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -107,19 +108,55 @@ static int stop(struct ctl *c, const char *what) {
     return 1;
 }
 
+/* Every sentinel is asked, because the last to restart may not have all proxies yet. */
+static void find_local_proxies(struct rolling *r, struct proxy_steps *steps) {
+    struct view v = {0};
+    struct ctl_link link;
+    ctl_link_init_like(&link, &r->ctl->link);
+    ROLLING_FOR(p, r) {
+        if (p->kind == REMOTE_SENTINEL && ctl_link_reach(&link, p->address.text, CTL_GIVE_UP_MS) &&
+            view_list_proxies(&v, &link))
+            proxy_steps_find(steps, &v.proxies);
+    }
+    ctl_link_deinit(&link);
+    view_deinit(&v);
+}
+
+static int finish(struct rolling *r, bool has_proxies) {
+    struct ctl *c = r->ctl;
+    struct proxy_steps steps = {.ctl = c};
+    const struct texts *left = &steps.titles[PROXY_OTHER_RELEASE];
+    char sentence[VERSION_RELEASE_MAX + 96];
+    find_local_proxies(r, &steps);
+    if (left->count)
+        ctl_say(c,
+                "These local proxies still run another release. Install %s there, and run 'torc-ctl attach' "
+                "again:\n",
+                version_release());
+    for (size_t i = 0; i < left->count; i++) {
+        ctl_say(c, "  %s\n", left->items[i].bytes);
+        if (c->json) ctl_print_event("local-proxy", left->items[i].bytes);
+    }
+    snprintf(sentence, sizeof(sentence), "All %s run %s.",
+             !has_proxies  ? "servers and sentinels"
+             : left->count ? "other processes"
+                           : "processes",
+             version_release());
+    proxy_steps_deinit(&steps);
+    return ctl_done(c, sentence);
+}
+
 static int upgrade(struct rolling *r, const struct texts *proxies) {
     struct ctl *c = r->ctl;
-    char sentence[VERSION_RELEASE_MAX + 64];
-    snprintf(sentence, sizeof(sentence), "All %s run %s.",
-             proxies->count ? "processes" : "servers and sentinels", version_release());
     if (!rolling_open(r, proxies) || !is_installed_everywhere(r)) return stop(c, "nothing was restarted");
-    if (proxies->count == 0) ctl_say(c, "Note: no proxy is known. Name them with --proxies host:port,…\n");
-    if (select_processes(r) == 0) return ctl_done(c, sentence);
+    if (proxies->count == 0 && c->deployment == NULL)
+        ctl_say(c, "Note: no proxy is known. Name them with --proxies host:port,…\n");
+    if (select_processes(r) == 0) return finish(r, proxies->count > 0);
     if (!add_unreported_risks(r) || !rolling_prepare(r)) return stop(c, "nothing was restarted");
     if (!ctl_confirm(c)) return ctl_declined(c);
     if (!rolling_run(r)) return stop(c, "the upgrade has stopped");
     if (proxies->count) ctl_say(c, "A proxy's former process serves its clients until they disconnect.\n");
-    return ctl_done(c, sentence);
+    return finish(r, proxies->count > 0);
 }
 
 int ctl_upgrade(struct ctl *c, int count, char **words) {

@@ -220,6 +220,16 @@ static void print_block(struct screen *s, struct buf *text) {
         line(s, at == text->ptr ? BOLD : PLAIN, "%.*s", (int)strcspn(at, "\n"), at);
 }
 
+/* One line, because the lists need the rows. */
+static void print_proxies(struct screen *s, const struct overview *o) {
+    struct buf text = {0};
+    for (unsigned i = 0; i < o->proxies.release_count; i++)
+        buf_printf(&text, "%s%u with %s", i ? ", " : "", o->proxies.releases[i].count,
+                   o->proxies.releases[i].release);
+    if (text.len || o->proxies_note[0]) line(s, PLAIN, "Proxies: %s%s", buf_cstr(&text), o->proxies_note);
+    buf_deinit(&text);
+}
+
 static void print_sites(struct screen *s, const struct overview *o) {
     struct buf text = {0};
     site_statuses_print(&o->sites, &text);
@@ -297,6 +307,7 @@ void dashboard_print(const struct overview *o, const struct dashboard_style *sty
     print_chart(&s, c, "Memory", offsetof(struct history_point, memory_bytes), bytes_text);
     gap(&s);
     print_servers(&s, o);
+    print_proxies(&s, o);
     print_sites(&s, o);
     print_migration(&s, o);
     print_colocation(&s, o);

@@ -140,6 +140,14 @@ bool view_observe(struct view *v, struct ctl_link *l) {
     return fetch_sentinels(v, l);
 }
 
+bool view_list_proxies(struct view *v, struct ctl_link *l) {
+    const struct buf *reply = ctl_command(l, "SENTINEL", "PROXIES", NULL);
+    proxy_list_deinit(&v->proxies);
+    if (!ctl_is_ok(l, reply)) return false;
+    proxy_list_read(&v->proxies, resp_first_token(buf_slice(reply)).text);
+    return true;
+}
+
 /* --- health --- */
 
 /* A sentinel of release 0.1.0 has no SENTINEL HEALTH, so only what its other replies show is reported. */
@@ -234,6 +242,7 @@ void view_deinit(struct view *v) {
     record_deinit(&v->record);
     buf_deinit(&v->text);
     findings_deinit(&v->findings);
+    proxy_list_deinit(&v->proxies);
     mem_free(v->members);
     mem_free(v->sentinel_down);
 }
@@ -354,6 +363,11 @@ void view_print(const struct view *v, struct buf *out) {
         print_location(s->site, s->zone, out);
         buf_append_str(out, v->sentinel_down[i] ? "  does not answer\n" : "\n");
     }
+    proxy_list_print(&v->proxies, out);
+    if (!v->proxies.is_known)
+        buf_append_str(
+            out,
+            "proxies: not known; that needs a sentinel of 0.7.0 or later, and the right +sentinel|proxies\n");
     site_statuses_print(&v->sites, out);
     plan_status_print(&v->plan, out);
     view_print_findings(&v->findings, out);
@@ -502,6 +516,7 @@ void view_print_json(const struct view *v) {
     write_pins(&j, &v->record);
     write_colocation(&j, &v->record);
     write_sentinels(&j, v);
+    proxy_list_json(&v->proxies, &j);
     site_statuses_json(&v->sites, &j);
     write_plan(&j, &v->plan);
     view_write_findings(&j, &v->findings);

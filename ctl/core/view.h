@@ -5,6 +5,7 @@
 
 #include "common/base/json.h"
 #include "common/health/findings.h"
+#include "common/health/proxy_list.h"
 #include "common/health/takeover.h"
 #include "common/sites/site_status.h"
 #include "ctl/core/link.h"
@@ -35,6 +36,7 @@ struct view {
     struct findings findings;
     struct plan_status plan;
     struct site_statuses sites;
+    struct proxy_list proxies; /* from view_list_proxies */
 };
 
 /* Gets the record from the sentinel that `l` is connected to. On failure, returns false and sets l->why. */
@@ -44,6 +46,8 @@ bool view_fetch(struct view *v, struct ctl_link *l);
 bool view_check(struct view *v, struct ctl_link *l);
 /* Adds only the observed states, without waiting. */
 bool view_observe(struct view *v, struct ctl_link *l);
+/* Adds the proxies that are connected to the sentinel. On failure, returns false and sets l->why. */
+bool view_list_proxies(struct view *v, struct ctl_link *l);
 /* The observed states of a group's members, in the record's order. */
 struct member_view *view_members(const struct view *v, const struct record_group *g);
 void view_deinit(struct view *v);

@@ -74,6 +74,7 @@ struct backend {
     uint64_t conns_id;                /* its set of tracking connections; 0: a common connection */
     uint64_t share_epoch, share_hash; /* the map of the last tell_share, and what that has said */
     uint64_t restarts;                /* upstream.restarts when it was opened */
+    uint32_t introduction;            /* the version that a sentinel has got (map/introduction.h) */
     bool ignores_share;               /* the server did not understand the last tell_share */
     bool understands[VERB_COUNT];     /* the offers of the handshake that its server has accepted */
     bool tracks;                      /* CLIENT TRACKING is on */

@@ -7,6 +7,7 @@
 void client_reset_user(struct client *c) {
     const struct acl_registry *users = c->clients->users;
     c->user = users->first;
+    strcpy(c->password_mark, PASSWORD_MARK_NONE);
     if (acl_registry_is_open(users))
         c->flags |= CLIENT_AUTHENTICATED;
     else
@@ -31,6 +32,9 @@ bool client_authenticate(struct client *c, struct slice command, struct slice na
         log_denial(c, DENIED_AUTH, command, name);
         return false;
     }
+    char hash[ACL_HASH_LEN + 1] = "";
+    if (user == c->clients->users->first) acl_hash(password, hash);
+    memcpy(c->password_mark, hash, PASSWORD_MARK_LEN);
     c->user = user;
     c->flags |= CLIENT_AUTHENTICATED;
     return true;

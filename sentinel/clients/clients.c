@@ -189,22 +189,3 @@ unsigned clients_publish(struct clients *cs, struct slice channel, struct slice 
     }
     return count;
 }
-
-/* A proxy subscribes at every sentinel, and later releases have added channels. */
-#define FIRST_PROXY_CHANNELS "+switch-master\0+slave\0+record\0"
-
-static const struct client *find_subscriber(const struct clients *cs, struct slice channels) {
-    LIST_EACH(const struct client, c, &cs->all, all) {
-        if (!(c->flags & CLIENT_CLOSED) && slice_eq(buf_slice(&c->channels), channels)) return c;
-    }
-    return NULL;
-}
-
-const struct client *clients_proxy_without_pins(const struct clients *cs) {
-    return find_subscriber(cs, SLICE(FIRST_PROXY_CHANNELS));
-}
-
-const struct client *clients_proxy_without_queue_pins(const struct clients *cs) {
-    const struct client *c = clients_proxy_without_pins(cs);
-    return c ? c : find_subscriber(cs, SLICE(FIRST_PROXY_CHANNELS "+pins\0"));
-}

@@ -2,6 +2,7 @@
 #include "sentinel/colocation/queue_keeper.h"
 #include "common/base/mem.h"
 #include "common/metrics/info_text.h"
+#include "sentinel/clients/proxies.h"
 #include "sentinel/colocation/queue_rules.h"
 #include <sys/param.h>
 

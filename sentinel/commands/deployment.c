@@ -11,6 +11,7 @@
 #include "common/record/applied.h"
 #include "common/sites/standby.h"
 #include "common/sites/zones.h"
+#include "sentinel/clients/proxies.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/members/announcement.h"
 #include "sentinel/record/changes.h"
@@ -23,6 +24,7 @@
 #define CHANGE_US 10000000 /* timeout for agreeing on a change */
 
 static void cmd_record(struct call *call) {
+    call->client->flags |= CLIENT_READS_RECORD;
     resp_bulk_slice(call->reply, controller_record_text(context_of(call)->controller));
 }
 
@@ -436,6 +438,14 @@ static void cmd_colocate(struct call *call) {
     submit(call, apply, change);
 }
 
+static void cmd_proxies(struct call *call) {
+    struct buf text = {0};
+    call->client->flags |= CLIENT_LISTS_PROXIES;
+    clients_list_proxies(call->client->clients, &text);
+    resp_bulk_slice(call->reply, buf_slice(&text));
+    buf_deinit(&text);
+}
+
 static void cmd_crossings(struct call *call) {
     if (colocator_report(context_of(call)->colocator, call->argv[2]))
         resp_ok(call->reply);
@@ -467,6 +477,7 @@ const struct sentinel_command deployment_commands[] = {
     {"spread", -2, spread_run, "[<member-id>]",
      "Plan the handovers that even out the primaries, or begin one."},
     {"sites", 2, cmd_sites, "", "List the sites with their servers, round trips and lag."},
+    {"proxies", 2, cmd_proxies, "", "List the processes of the connected proxies."},
     {"home", -4, cmd_home, "<group> <site> [ONLY]",
      "Set the site of the group's primary, or of all its members; \"\" for none."},
     {"pin-home", -4, cmd_home, "<prefix*|db2> <site> [ONLY]",

@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/record/queue_pins.h"
+#include "sentinel/clients/proxies.h"
 #include "sentinel/colocation/queue_keeper.h"
 #include "sentinel/commands/commands.h"
 

@@ -229,6 +229,14 @@ function serverRow(data, index, server, isFirst) {
     element('td', 'server', role, ' ', server.address, ' ', server.zone && element('span', 'muted', server.zone + ' '), condition), ...figures);
 }
 
+const PROXIES_SHOWN_MAX = 10;
+
+function proxyTexts({proxies, proxy_releases: releases, proxies_note: note}) {
+  if (!proxies) return note ? [note] : [];
+  if (proxies.length > PROXIES_SHOWN_MAX) return releases.map(({release, count}) => `${count} with ${release}`);
+  return proxies.map(({host, name, port, release}) => `${host}${name === null ? '' : ` (${name}${port ? `:${port}` : ''})`} ${release}`);
+}
+
 function siteBadge(site) {
   const facts = [site.standby && 'standby', `${site.servers_up} of ${plural(site.servers, 'server')} up`,
     site.round_trip_ms && `round trip ${site.round_trip_ms} ms`,
@@ -252,6 +260,8 @@ function drawServers(data) {
   fill(byId('sentinels'), data.sentinels.length && element('span', 'muted', 'Sentinels'), ...data.sentinels.map(({address, zone, state}) =>
     element('span', {up: 'badge good', down: 'badge bad', unknown: 'badge'}[state], address, zone && ` (${zone})`,
       state === 'down' && ' does not answer')));
+  const proxies = proxyTexts(data).map(text => element('span', 'badge', text));
+  fill(byId('proxies'), proxies.length && element('span', 'muted', 'Proxies'), ...proxies);
   fill(byId('sites'), data.sites.length && element('span', 'muted', 'Sites'), ...data.sites.map(siteBadge));
 }
 

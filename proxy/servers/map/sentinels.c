@@ -9,6 +9,7 @@
 #include "common/resp/resp_reply.h"
 #include "proxy/servers/backend.h"
 #include "proxy/servers/map/deployment.h"
+#include "proxy/servers/map/introduction.h"
 #include "proxy/servers/map/publisher.h"
 #include <stdio.h>
 
@@ -50,9 +51,11 @@ struct sentinels {
     struct group *groups; /* owned */
     unsigned group_count;
     int64_t asked_us;
-    uint64_t asked_version; /* the highest announced version that has been asked for */
-    bool has_warned;        /* that a sentinel refuses reports */
+    uint64_t settings_epoch; /* of the last round; a changed option is told at once */
+    uint64_t asked_version;  /* the highest announced version that has been asked for */
+    bool has_warned;         /* that a sentinel refuses reports */
     struct deployment *deployment;
+    struct introduction introduction; /* empty unless the map comes from the record */
 };
 
 /* --- accepting reports into the map --- */
@@ -223,6 +226,7 @@ static void ask_for_record(struct sentinel *of) {
     struct upstream *u = of->upstream;
     struct backend *b = backend_shared(u, 0, 2);
     if (b == NULL) return;
+    introduction_send(&of->all->introduction, b);
     of->asked_us = io_now_us(u->thread->io);
     if (of->announced > of->all->asked_version) of->all->asked_version = of->announced;
     of->announced = 0;
@@ -319,10 +323,12 @@ static void push_conn_lost(struct backend *b) {
 /* The list of channels also tells the sentinel what this release supports. */
 static void listen_to(struct sentinel *of) {
     struct upstream *u = of->upstream;
+    introduction_send(&of->all->introduction, u->push_conn);
     if (u->push_conn) return;
     of->subscribed = false;
     u->push_conn = backend_for_pushes(u, pushed, push_conn_lost);
     if (u->push_conn == NULL) return;
+    introduction_send(&of->all->introduction, u->push_conn);
     backend_write_words(u->push_conn,
                         (struct slice[]){SLICE("SUBSCRIBE"), SLICE("+switch-master"), SLICE("+slave"),
                                          SLICE("+record"), SLICE("+pins"), SLICE("+queue-pins")},
@@ -406,9 +412,13 @@ void sentinels_tend(struct sentinels *all, int64_t now_us) {
         backends_expire(all->of[i]->upstream, now_us);
     for (unsigned i = 0; i < all->count; i++)
         fetch_announced(all->of[i]); /* if it was busy, or the sentinel that was asked has not answered */
-    if (all->asked_us && now_us - all->asked_us < ASK_US) return;
+    if (all->asked_us && now_us - all->asked_us < ASK_US &&
+        all->settings_epoch == all->servers->settings_epoch)
+        return;
+    all->settings_epoch = all->servers->settings_epoch;
     take_groups(all);
     choose_sentinels(all);
+    if (deployment_wanted(all->deployment)) introduction_update(&all->introduction, all->servers);
     for (unsigned i = 0; i < all->count; i++)
         listen_to(all->of[i]);
     ask_all(all);
@@ -452,6 +462,7 @@ void sentinels_destroy(struct sentinels **sentinels) {
     for (unsigned i = 0; i < all->leaving_count; i++)
         upstream_destroy(&all->leaving[i]);
     mem_free(all->groups);
+    introduction_deinit(&all->introduction);
     deployment_destroy(&all->deployment);
     mem_free_sized(all, sizeof(*all));
 }
