@@ -49,6 +49,7 @@
 #include "proxy/servers/waves.h"
 #include "proxy/users/access.h"
 #include "proxy/users/acl_poller.h"
+#include <unistd.h>
 
 #define CRON_US      50000
 #define LATE_US      100000 /* a tick that comes so late says that the thread had no time */
@@ -199,7 +200,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     if (index == 0) {
         w->servers.on_record = shared_options_follow;
         publisher_create(&w->servers);
-        w->servers.is_successor = is_successor(w);
+        w->servers.former_pid = is_successor(w) ? getppid() : 0;
         sentinels_create(&w->servers);
         w->function_sync = function_sync_create(&w->servers);
         w->repair = repair_create(&w->servers, copies_wake);

@@ -1,6 +1,6 @@
-/* The processes of one proxy have the same address, name, port and place. A process that has told nothing is
- * taken for the former process of a successor at its address. Without one, all such processes at an address
- * count as one proxy. */
+/* The processes of one proxy have the same address, name, port and place. While a successor's former process
+ * runs, one process at its address that has told nothing is taken for that. The other such processes at an
+ * address count as one proxy. */
 #include "common/health/proxy_list.h"
 #include "common/base/mem.h"
 #include "common/base/printable.h"
@@ -41,10 +41,11 @@ static struct proxy_process read_process(struct proxy_list *list, struct slice i
 
 static void adopt_former(const struct proxy_process *successor, struct proxy_process *all, unsigned count) {
     for (struct proxy_process *p = all; p < all + count; p++) {
-        if (p->is_introduced || strcmp(p->ip, successor->ip) != 0) continue;
+        if (p->is_introduced || p->place[0] || strcmp(p->ip, successor->ip) != 0) continue;
         p->name = successor->name;
         p->place = successor->place;
         p->port = successor->port;
+        return;
     }
 }
 

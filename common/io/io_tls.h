@@ -48,8 +48,11 @@ struct io_tls_certificate {
 /* The certificate in this role; of those in the CA file, the one that expires first. Borrowed. */
 const struct io_tls_certificate *io_tls_context_certificate(const struct io_tls_context *context,
                                                             enum io_tls_role role);
-/* A checksum of the trusted CAs, and of the CA that has signed the certificate for outgoing connections. */
-uint32_t io_tls_context_authorities(const struct io_tls_context *context);
+/* Checksums of the trusted CAs, and of the CA that has signed the certificate for outgoing connections. */
+struct io_tls_authorities {
+    uint32_t trusted, issuer;
+};
+struct io_tls_authorities io_tls_context_authorities(const struct io_tls_context *context);
 
 /* Like io_stream_open and io_stream_connect, and identical to them if `context` is NULL. on_connected is
  * called after the handshake. TLS failures, including those of the handshake, are reported as EPROTO;

@@ -41,15 +41,15 @@ void io_tls_note_certificates(struct io_tls_context *context) {
     if (context->accepts) note(&all[IO_TLS_ROLE_SERVER], SSL_CTX_get0_certificate(context->accepts));
     note(&all[IO_TLS_ROLE_CLIENT], SSL_CTX_get0_certificate(context->connects));
     STACK_OF(X509_OBJECT) *cas = X509_STORE_get0_objects(SSL_CTX_get_cert_store(context->connects));
-    context->authorities = (uint32_t)issuer_checksum(SSL_CTX_get0_certificate(context->connects));
+    context->authorities.issuer = (uint32_t)issuer_checksum(SSL_CTX_get0_certificate(context->connects));
     for (int i = 0; i < sk_X509_OBJECT_num(cas); i++) {
         const X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(cas, i));
         note(&all[IO_TLS_ROLE_CA], ca);
-        context->authorities ^= (uint32_t)signature_checksum(ca);
+        context->authorities.trusted ^= (uint32_t)signature_checksum(ca);
     }
 }
 
-uint32_t io_tls_context_authorities(const struct io_tls_context *context) {
+struct io_tls_authorities io_tls_context_authorities(const struct io_tls_context *context) {
     return context->authorities;
 }
 

@@ -18,8 +18,8 @@ struct io_tls_context {
     bool trusts_system; /* no CA is configured: servers are verified against the system's CAs */
     bool allows_plaintext;
     struct io_tls_certificate certificates[IO_TLS_ROLES];
-    uint32_t authorities; /* see io_tls_context_authorities */
-    struct logger *log;   /* borrowed; may be NULL */
+    struct io_tls_authorities authorities;
+    struct logger *log; /* borrowed; may be NULL */
     /* Atomic. The failures that were logged: a hash in the upper half, and in the lower half the second from
      * which the failure is logged again. */
     uint64_t logged[IO_TLS_LOGGED_SLOTS];

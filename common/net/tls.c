@@ -271,6 +271,8 @@ void tls_register_options(struct tls_options *tls, struct conf *conf, struct log
 void tls_describe_trust(const struct io_tls_context *context, struct buf *out) {
     if (context == NULL) return;
     const struct io_tls_certificate *own = io_tls_context_certificate(context, IO_TLS_ROLE_CLIENT);
-    buf_printf(out, ",ca=%08x", io_tls_context_authorities(context));
-    if (own->serial[0]) buf_printf(out, ",expires=%lld", (long long)own->expires_s);
+    struct io_tls_authorities authorities = io_tls_context_authorities(context);
+    buf_printf(out, ",ca=%08x", authorities.trusted);
+    if (own->serial[0])
+        buf_printf(out, ",issuer=%08x,expires=%lld", authorities.issuer, (long long)own->expires_s);
 }

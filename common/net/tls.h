@@ -49,8 +49,8 @@ bool tls_look_at_files(struct tls_options *tls);
  * two calls. The context is rebuilt once, at the end. */
 void tls_begin_changes(struct tls_options *tls);
 bool tls_end_changes(struct tls_options *tls, struct conf_error *err);
-/* Appends the items `ca` and `expires` of an introduction (common/protocol/introduction.h), unless `context`
- * is NULL. */
+/* Appends the items `ca`, `issuer` and `expires` of an introduction (common/protocol/introduction.h), unless
+ * `context` is NULL. */
 void tls_describe_trust(const struct io_tls_context *context, struct buf *out);
 void tls_deinit(struct tls_options *tls); /* the option values are freed by the conf */
 

@@ -95,12 +95,17 @@ static unsigned judge_passwords(const struct proxy_steps *s, struct slice items)
 
 /* --- the proxies --- */
 
+static bool differs(struct slice items, struct slice sentinel, const char *name) {
+    struct slice value = info_text_item(items, name);
+    return value.len && !slice_eq(value, info_text_item(sentinel, name));
+}
+
 /* A certificate that lasts as long as the sentinel's is renewed with it, however short both are. */
 static unsigned judge_certificates(const struct proxy_steps *s, struct slice items, struct slice sentinel) {
-    struct slice ca = info_text_item(items, "ca");
     int64_t now_s = io_wall_us(s->ctl->link.io) / 1000000;
     int64_t expires_s = info_text_number(info_text_item(items, "expires"));
-    unsigned found = (unsigned)(ca.len && !slice_eq(ca, info_text_item(sentinel, "ca"))) << PROXY_OTHER_CA;
+    unsigned found = (unsigned)(differs(items, sentinel, "ca") || differs(items, sentinel, "issuer"))
+                     << PROXY_OTHER_CA;
     if (expires_s == 0) return found;
     if (expires_s <= now_s) return found | 1U << PROXY_EXPIRED;
     bool is_soon =

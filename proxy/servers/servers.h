@@ -53,7 +53,7 @@ struct servers {
     struct sentinels *sentinels;                          /* first thread only */
     /* Optional. Gets each record of the sentinels before its map is proposed. */
     void (*on_record)(struct servers *s, const struct record *r);
-    bool is_successor; /* first thread only: the process has taken over the listeners of a former one */
+    int former_pid; /* first thread only: the parent whose listeners the process has taken over, or 0 */
 };
 
 void servers_init(struct servers *s, struct thread *t);

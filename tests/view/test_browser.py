@@ -4,6 +4,7 @@ import os
 
 from lib import Deployment, wait_until
 from lib.browser import NARROW, TABLET, WIDE, Browser
+from lib.releases import VERSION
 from lib.scaling import CLUSTER_MODE, fill
 from lib.view import HOSTILE_KEYS, add_view_port, make_big_and_hot
 
@@ -49,6 +50,10 @@ def test_failover_and_migration_with_markup_in_key_names(sandbox):
     browser.driver.get(view.url)
     browser.wait_for("#status", "Nothing is wrong")
     browser.wait_for("#sites", "europe-west: 4 of 4 servers up", "lag 0.")
+    browser.wait_for("#proxies", "127.0.0.1 (", ":%d) %s" % (deployment.proxy.port, VERSION))
+    fake = deployment.sentinels[0].client(single_connection_client=True)
+    wait_until(lambda: fake.client_setname("torc-proxy,id=1,name=<script>x</script>") and "(<script>x</script>)" in browser.text("#proxies"),
+               "a proxy's name is shown as text", pause_s=0.2)
     browser.wait_for("#shards", "8,192 slots", "0 B", *(server.address for server in deployment.servers))
     browser.wait_for("#hot-keys", *HOSTILE_KEYS.values())
     browser.wait_for("#big-keys", *HOSTILE_KEYS.values())

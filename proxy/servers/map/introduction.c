@@ -31,9 +31,8 @@ static void add_fixed(const struct servers *s, struct buf *out) {
     buf_printf(out, INTRODUCTION_PREFIX "%.*s,release=%s", INTRODUCTION_ID_LEN, t->crew->run_id,
                version_release());
     add_host_name(out);
-    buf_printf(out, ",port=%d,place=%08x,started=%lld,successor=%d",
-               t->conf->port ? t->conf->port : t->conf->tls_port, place_of(t),
-               (long long)io_wall_us(t->io) / 1000, s->is_successor);
+    buf_printf(out, ",port=%d,place=%08x,started=%lld", t->conf->port ? t->conf->port : t->conf->tls_port,
+               place_of(t), (long long)io_wall_us(t->io) / 1000);
 }
 
 static void add_mark(const char *item, const char *password, struct buf *out) {
@@ -66,6 +65,7 @@ void introduction_update(struct introduction *in, const struct servers *s) {
     struct buf text = {0};
     if (in->fixed.len == 0) add_fixed(s, &in->fixed);
     buf_append_slice(&text, buf_slice(&in->fixed));
+    if (s->former_pid && getppid() == s->former_pid) buf_append_str(&text, ",successor=1");
     add_passwords(o, s->map, &text);
     if (o->sentinel_tls) tls_describe_trust(o->tls.context, &text);
     in->version += !slice_eq(buf_slice(&text), buf_slice(&in->text));
