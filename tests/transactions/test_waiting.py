@@ -155,6 +155,20 @@ def test_a_worker_whose_shard_hangs_or_is_down_delays_no_other(deployment):
     assert pipeline(producer, [("LPUSH", a, "second"), ("BRPOP", b, a, 0), ("BRPOP", b, a, 0)])[1:] == [[b, b"first"], [a, b"second"]]
 
 
+def test_request_timeout_ends_the_wait_of_a_worker_that_is_passed_over(deployment):
+    proxy, (a, _, last) = deployment.proxy, keys(deployment)
+    proxy.run("CONFIG", "SET", "request-timeout", 1000)
+    worker = block(proxy, "BRPOPLPUSH", a, last, 0)
+    deployment.primary("shard2").kill()
+    proxy.run("LPUSH", a, "job")
+    with pytest.raises(ReplyError, match="CLUSTERDOWN"):
+        worker.read()
+    assert proxy.run("LRANGE", a, 0, -1) == ["job"]
+    assert worker.run("BRPOP", last, a, 0) == [a, b"job"]
+    with pytest.raises(ReplyError, match="CLUSTERDOWN"):
+        worker.run("BRPOP", last, a, 0)
+
+
 def test_workers_outlast_the_shard_of_one_queue_and_get_each_job_once(sandbox):
     deployment = Deployment(sandbox, {"shard%d" % i: 1 for i in range(3)}, use_ctl=True, server_options=(*CLUSTER_MODE, "--appendonly", "yes"))
     deployment.start(replicate=False)

@@ -39,7 +39,7 @@ static int64_t now_us_of(const struct awaited_key *key) {
 void awaited_key_check(struct awaited_key *key, int64_t delay_us) {
     struct thread *t = key->table->clients->thread;
     if (key->unanswered || key->sleepers == 0 || t->closing) return;
-    int64_t due_us = io_now_us(t->io) + (key->error.len ? RETRY_US : key->is_stale ? 0 : delay_us);
+    int64_t due_us = io_now_us(t->io) + (key->has_failed ? RETRY_US : key->is_stale ? 0 : delay_us);
     if (!io_timer_is_set(&key->timer) || due_us < key->timer.due_us) io_timer_set(t->io, &key->timer, due_us);
 }
 
@@ -124,9 +124,8 @@ static const struct buf *find_failure(const struct awaited_key *key, bool *is_re
 static void end_check(struct awaited_key *key) {
     bool is_refused = false;
     const struct buf *failure = find_failure(key, &is_refused);
-    buf_clear(&key->error);
+    key->has_failed = failure != NULL;
     if (failure) {
-        buf_append_slice(&key->error, buf_slice(failure));
         key->is_denied |=
             key->subject.kind != BLOCKING_STREAM && resp_is_error(buf_slice(failure), ERROR_NOPERM);
         key->count = 0;
@@ -261,7 +260,6 @@ static void remove_key(struct awaited_key *key) {
     if (first) map_put(by_name, key->subject.name, first);
     list_remove(&key->all);
     io_timer_cancel(key->table->clients->thread->io, &key->timer);
-    buf_deinit(&key->error);
     mem_free(key->words);
     mem_free_sized(key, sizeof(*key));
 }

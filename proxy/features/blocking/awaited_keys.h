@@ -26,7 +26,7 @@ struct awaited_key {
     uint64_t count;                /* the same, less those spent since */
     struct entry_id last_entry;    /* of a stream */
     bool is_refused;               /* the key has another type, or lacks the group */
-    struct buf error;              /* the reply to the checks that have failed since */
+    bool has_failed;               /* a later check has failed */
 
     /* wait_queues.c: */
     struct link queue;       /* oldest first; the key stays while there are any */

@@ -9,7 +9,6 @@
  * a try that is overdue keeps its reservation only against tickets that need all of its shards. */
 #include "proxy/features/blocking/wait_queues.h"
 #include "common/base/mem.h"
-#include "proxy/core/retry.h"
 #include "proxy/features/blocking/awaited_keys.h"
 
 #define PERIOD_US  1000000
@@ -41,7 +40,6 @@ struct ticket {
     struct link all;
     uint64_t entered_at, woken_at; /* awaited_keys_now */
     int64_t woken_us;
-    int64_t stalled_us;   /* since when it is unconfirmed or passed over; 0: it is neither */
     uint64_t shards;      /* upstream.bit of those that its last try needs */
     unsigned unconfirmed; /* stakes in such a list */
     bool is_woken;
@@ -57,7 +55,6 @@ struct message {
     struct ticket *ticket; /* refcounted */
     enum report report;    /* to the first thread */
     enum wait_event event; /* from it */
-    struct buf error;
 };
 
 struct wait_queues {
@@ -82,7 +79,6 @@ static void ticket_release(struct ticket *t) {
 static void message_destroy(struct crew_call *call) {
     struct message *m = LIST_OWNER(call, struct message, call);
     ticket_release(m->ticket);
-    buf_deinit(&m->error);
     mem_free_sized(m, sizeof(*m));
 }
 
@@ -96,17 +92,15 @@ static struct message *message_create(struct ticket *t, bool (*visit)(void *memb
 static bool on_event(void *member, struct crew_call *call) {
     const struct clients *c = member;
     const struct message *m = LIST_OWNER(call, struct message, call);
-    if (m->ticket->waiter && !c->thread->closing)
-        c->wait_queues->handler(m->ticket->waiter, m->event, buf_slice(&m->error));
+    if (m->ticket->waiter && !c->thread->closing) c->wait_queues->handler(m->ticket->waiter, m->event);
     message_destroy(call);
     return false;
 }
 
-static struct message *post(struct wait_queues *q, struct ticket *t, enum wait_event event) {
+static void post(struct wait_queues *q, struct ticket *t, enum wait_event event) {
     struct message *m = message_create(t, on_event);
     m->event = event;
     list_append(&q->outbox, &m->link);
-    return m;
 }
 
 static void flush(struct wait_queues *q) {
@@ -125,9 +119,8 @@ static void flush(struct wait_queues *q) {
 #define STAKES_FOR(s, t) for (struct stake *s = (t)->stakes; s < (t)->stakes + (t)->command.key_count; s++)
 
 struct shards {
-    uint64_t bits;               /* of those that a try needs */
-    const struct upstream *down; /* one that is, or NULL */
-    bool prevents_try;
+    uint64_t bits; /* of those that a try needs */
+    bool is_any_down, prevents_try;
 };
 
 static struct shards shards_of(const struct wait_queues *q, const struct ticket *t) {
@@ -136,10 +129,10 @@ static struct shards shards_of(const struct wait_queues *q, const struct ticket 
     for (int i = 0; i < blocking_command_all_keys(&t->command); i++) {
         const struct upstream *u =
             servers_owner(s, router_key_place(&s->router, t->db, t->argv[t->command.first_key + i]));
-        if (upstream_is_unavailable(u)) found.down = u;
+        found.is_any_down |= upstream_is_unavailable(u);
         if (u == NULL || (upstream_is_lost(u) && blocking_command_may_omit_keys(&t->command))) continue;
         found.bits |= u->bit;
-        found.prevents_try |= found.down == u;
+        found.prevents_try |= upstream_is_unavailable(u);
     }
     return found;
 }
@@ -152,7 +145,6 @@ static void set_woken(struct wait_queues *q, struct ticket *t) {
     t->is_woken = true;
     t->woken_at = awaited_keys_now(q->keys);
     t->woken_us = io_now_us(q->clients->thread->io);
-    t->stalled_us = 0;
     t->unconfirmed = 0;
     STAKES_FOR(s, t) {
         list_remove(&s->unconfirmed);
@@ -210,7 +202,6 @@ static void serve(struct wait_queues *q, struct awaited_key *key) {
         if (!has_news(s)) continue;
         struct shards shards = shards_of(q, t);
         if (shards.prevents_try) {
-            if (t->stalled_us == 0) t->stalled_us = io_now_us(q->clients->thread->io);
             is_held_up = true;
         } else if (competes && !reserve(q, s, shards.bits)) {
             is_held_up = true;
@@ -244,9 +235,7 @@ static void confirm(struct wait_queues *q, struct awaited_key *key) {
         }
         if (!is_confirmed(s)) continue;
         list_remove(&s->unconfirmed);
-        if (--s->ticket->unconfirmed) continue;
-        s->ticket->stalled_us = 0;
-        post(q, s->ticket, WAIT_BLOCKS);
+        if (--s->ticket->unconfirmed == 0) post(q, s->ticket, WAIT_BLOCKS);
     }
 }
 
@@ -269,7 +258,6 @@ static void add_ticket(struct wait_queues *q, struct ticket *t) {
     __atomic_add_fetch(&t->refs, 1, __ATOMIC_RELAXED);
     list_append(&q->tickets, &t->all);
     t->entered_at = awaited_keys_now(q->keys);
-    t->stalled_us = io_now_us(q->clients->thread->io);
     t->unconfirmed = (unsigned)c->key_count;
     for (int i = 0; i < c->key_count; i++) {
         struct stake *s = &t->stakes[i];
@@ -372,38 +360,26 @@ void wait_queues_leave(struct ticket **ticket, bool was_served) {
 
 /* --- once a second --- */
 
-static void fail(struct wait_queues *q, struct ticket *t, const struct upstream *down) {
-    struct buf *error = &post(q, t, WAIT_FAILS)->error;
-    if (down)
-        buf_printf(error, "-CLUSTERDOWN shard '%s' at %s is down: %s\r\n", down->shard, down->at,
-                   down->down_why);
-    STAKES_FOR(s, t)
-    if (error->len == 0 && s->key->error.len) buf_append_slice(error, buf_slice(&s->key->error));
-    if (error->len == 0)
-        buf_append_str(error,
-                       "-TRYAGAIN a shard did not serve these keys within request-timeout. Nothing was "
-                       "executed\r\n");
-    set_woken(q, t);
-}
-
-/* It counts as blocked, so it ends at its own timeout (ordering/outage.h). */
-static void wait_in_outage(struct wait_queues *q, struct ticket *t) {
-    t->stalled_us = io_now_us(q->clients->thread->io);
-    if (t->unconfirmed) post(q, t, WAIT_BLOCKS);
-    t->unconfirmed = 0;
-    STAKES_FOR(s, t) list_remove(&s->unconfirmed);
-}
-
+/* A ticket has no deadline. In an outage it counts as blocked, and ends at its own timeout. If
+ * request-timeout is set, or a check fails for another reason, a try takes over: that waits or fails as any
+ * request does (ordering/outage.h). */
 static void tend_ticket(struct wait_queues *q, struct ticket *t) {
     struct shards shards = shards_of(q, t);
-    bool is_passed_over = false;
-    STAKES_FOR(s, t) is_passed_over |= shards.prevents_try && has_news(s);
-    if (t->unconfirmed == 0 && !is_passed_over) t->stalled_us = 0;
-    if (t->stalled_us && shards.down && q->clients->thread->conf->set_timeout_ms == 0) wait_in_outage(q, t);
-    if (t->stalled_us && retry_is_over(q->clients->thread, t->stalled_us))
-        fail(q, t, shards.down);
-    else if (t->unconfirmed == 0 && !shards.down && (shards.bits & (shards.bits - 1)) == 0)
+    bool stalls = false;
+    STAKES_FOR(s, t) {
+        stalls |= t->unconfirmed && (shards.is_any_down || s->key->has_failed);
+        stalls |= shards.prevents_try && has_news(s);
+    }
+    if (stalls && shards.is_any_down && q->clients->thread->conf->set_timeout_ms == 0) {
+        if (t->unconfirmed) post(q, t, WAIT_BLOCKS);
+        t->unconfirmed = 0;
+        STAKES_FOR(s, t) list_remove(&s->unconfirmed);
+    } else if (stalls) {
+        set_woken(q, t);
+        post(q, t, WAIT_STALLS);
+    } else if (t->unconfirmed == 0 && !shards.is_any_down && (shards.bits & (shards.bits - 1)) == 0) {
         post(q, t, WAIT_GATHERED);
+    }
 }
 
 void wait_queues_tend(struct wait_queues *q, int64_t now_us) {

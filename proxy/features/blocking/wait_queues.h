@@ -20,12 +20,11 @@ struct ticket;
 enum wait_event {
     WAIT_BLOCKS,   /* nothing that was there when it entered is left for it; not sent after a WAIT_TRY */
     WAIT_TRY,      /* it must try, and then leave or report that it has found nothing */
-    WAIT_FAILS,    /* a shard has been unavailable for request-timeout; it must leave */
+    WAIT_STALLS,   /* the same with all its keys, because one of their shards does not serve it */
     WAIT_GATHERED, /* all its keys are on one shard; repeated each second while it sleeps */
 };
 
-/* `error` is the reply for WAIT_FAILS. */
-typedef void wait_event_handler(struct waiter *w, enum wait_event event, struct slice error);
+typedef void wait_event_handler(struct waiter *w, enum wait_event event);
 
 /* Each thread has one, whose `handler` gets the events of its own waiters. */
 struct wait_queues *wait_queues_create(struct clients *clients, wait_event_handler *handler);

@@ -29,7 +29,7 @@ struct waiter {
     struct retry retry;
     unsigned lookups; /* unanswered requests for the meaning of `$` */
     bool is_busy;     /* a try, a pause before one, or the lookups are in progress */
-    bool has_tried;
+    bool has_tried, needs_all_keys;
     bool lacks_ids;   /* a `$` is left, because its shard is unavailable. So it polls, outside the queues */
     bool is_orphan;   /* its client has left, or was answered, while it was busy */
     bool has_blocked; /* its keys were found empty */
@@ -96,16 +96,16 @@ static bool has_ended(const struct waiter *w) {
 }
 
 /* A try that waits for a failover goes on without its client, and puts back what it has popped. What a move
- * has taken could not be put back. */
+ * has taken could not be put back. A command that stalls from the start gets the error of its try. */
 static void on_timeout(struct io_timer *timer) {
     struct waiter *w = LIST_OWNER(timer, struct waiter, timeout);
     struct client *c = w->whole->client;
-    bool is_harmless = blocked_pops(w->whole->spec) || w->command.kind == BLOCKING_STREAM;
+    bool may_leave = (blocked_pops(w->whole->spec) || w->command.kind == BLOCKING_STREAM) &&
+                     (w->has_blocked || !w->needs_all_keys);
     w->is_over = true;
     if (w->has_blocked && !w->is_busy) {
         finish_unserved(w);
-    } else if (c && w->is_busy && is_harmless && !c->tracker &&
-               (c->outage.since_us || unavailable_shard(w))) {
+    } else if (c && w->is_busy && may_leave && !c->tracker && (c->outage.since_us || unavailable_shard(w))) {
         waiters_leave(c);
         blocked_time_out(c->thread, w->whole);
     } else if (c) {
@@ -194,7 +194,7 @@ static void move_to_server(struct waiter *w) {
     destroy(w);
 }
 
-void waiters_wake(struct waiter *w, enum wait_event event, struct slice error) {
+void waiters_wake(struct waiter *w, enum wait_event event) {
     must(!w->is_busy);
     switch (event) {
     case WAIT_BLOCKS:
@@ -202,10 +202,10 @@ void waiters_wake(struct waiter *w, enum wait_event event, struct slice error) {
         if (w->command.group) announce_consumer(w);
         if (w->is_over) finish_unserved(w);
         break;
-    case WAIT_TRY: start_try(w); break;
-    case WAIT_FAILS:
-        buf_append_slice(&w->whole->reply, error);
-        finish(w);
+    case WAIT_TRY:
+    case WAIT_STALLS:
+        w->needs_all_keys = event == WAIT_STALLS;
+        start_try(w);
         break;
     case WAIT_GATHERED: move_to_server(w); break;
     }
@@ -219,6 +219,7 @@ static bool is_null(struct slice reply) {
 
 static void on_pause_over(struct thread *t, struct retry *retry) {
     struct waiter *w = LIST_OWNER(retry, struct waiter, retry);
+    w->needs_all_keys = false; /* its shard may be lost by now */
     if (has_ended(w))
         finish_unserved(w);
     else
@@ -268,7 +269,7 @@ static void on_tried(void *owner, struct buf *reply) {
  * a name, under which only the same command may be sent. */
 static bool append_for_other_shards(const struct waiter *w, struct buf *text) {
     const struct blocking_command *c = &w->command;
-    if (!blocking_command_may_omit_keys(c) || w->whole->name) return false;
+    if (!blocking_command_may_omit_keys(c) || w->needs_all_keys || w->whole->name) return false;
     int words_per_key = c->kind == BLOCKING_STREAM || c->kind == BLOCKING_GROUP ? 2 : 1, count = 0;
     struct slice *words = mem_alloc((size_t)w->argc * sizeof(*words));
     for (int i = 0, at = -c->first_key; i < w->argc; i++, at++) {
