@@ -1,8 +1,8 @@
 /* Polls the sentinels, and subscribes to their events in order to poll again at once. Each sentinel is an
  * upstream like any server, with the same DNS lookup, connection handling and handshake.
  *
- * A large record is fetched once for each announced version, and polled only rarely as long as the
- * subscription works. */
+ * The record is fetched once for each announced version, however many events and sentinels tell of it. A
+ * large one is polled only rarely as long as the subscription works. */
 #include "proxy/servers/map/sentinels.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -52,7 +52,7 @@ struct sentinels {
     unsigned group_count;
     int64_t asked_us;
     uint64_t settings_epoch; /* of the last round; a changed option is told at once */
-    uint64_t asked_version;  /* the highest announced version that has been asked for */
+    uint64_t asked_version;  /* the last announced version that has been asked for */
     bool has_warned;         /* that a sentinel refuses reports */
     struct deployment *deployment;
     struct introduction introduction; /* empty unless the map comes from the record */
@@ -228,7 +228,7 @@ static void ask_for_record(struct sentinel *of) {
     if (b == NULL) return;
     introduction_send(&of->all->introduction, b);
     of->asked_us = io_now_us(u->thread->io);
-    if (of->announced > of->all->asked_version) of->all->asked_version = of->announced;
+    if (of->announced) of->all->asked_version = of->announced;
     of->announced = 0;
     deployment_ask(of->all->deployment, b, position_in(u->thread->conf->sentinels, u->at));
 }
@@ -307,13 +307,19 @@ static void pushed(struct backend *b, struct slice message) {
         of->asked_us = 0;
     }
     if (!slice_eq(what.text, SLICE("message"))) return;
-    if (!record_is_large(all))
+    if (!deployment_wanted(all->deployment)) {
         ask_all(all);
-    else if (resp_token_next(&at, end, &channel) && slice_eq(channel.text, SLICE("+record")) &&
-             resp_token_next(&at, end, &text) &&
-             num_parse_uint64(text.text.ptr, text.text.len, &of->announced) &&
-             of->announced > all->asked_version)
+        return;
+    }
+    if (!resp_token_next(&at, end, &channel) || !slice_eq(channel.text, SLICE("+record")) ||
+        !resp_token_next(&at, end, &text) ||
+        !num_parse_uint64(text.text.ptr, text.text.len, &of->announced) ||
+        of->announced == all->asked_version)
+        return;
+    if (record_is_large(all))
         fetch_announced(of);
+    else if (of->announced != deployment_version(all->deployment)) /* a rebuilt record may have a lower one */
+        ask_for_record(of);
 }
 
 static void push_conn_lost(struct backend *b) {
