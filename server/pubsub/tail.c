@@ -484,13 +484,12 @@ static void finish_turn(void *pubsub, struct loop *loop) {
         release_replies(ps);
 }
 
-static void on_tick(void *pubsub, struct loop *loop) {
-    if (((struct pubsub *)pubsub)->tail.unannounced_bytes) announce(pubsub);
-}
-
+/* An announcement wakes every proxy, which then tells the replicas. One for each part of the tail is enough,
+ * because only whole parts are dropped. */
 static void on_second(void *pubsub, struct loop *loop) {
     struct tail *t = &((struct pubsub *)pubsub)->tail;
     t->grace_seconds -= t->grace_seconds != 0;
+    if (t->unannounced_bytes) announce(pubsub);
     if (t->booked_bytes == 0) return;
     LIST_EACH(struct tail_part, part, &t->closed, link) {
         if (++part->seconds >= TAIL_SECONDS) drop_part(t, part);
@@ -502,12 +501,12 @@ static void on_second(void *pubsub, struct loop *loop) {
 
 static bool needs_ticks(void *pubsub) {
     struct pubsub *ps = pubsub;
-    return ps->tail.unannounced_bytes || ps->tail.awaited > exec_durability(ps->exec)->relayed[MESSAGES_LINE];
+    return ps->tail.awaited > exec_durability(ps->exec)->relayed[MESSAGES_LINE];
 }
 
 const struct module tail_module = {
     .needs_ticks = needs_ticks,
-    .step = {[STAGE_PROPAGATE] = finish_turn, [STAGE_TICK] = on_tick, [STAGE_SECOND] = on_second},
+    .step = {[STAGE_PROPAGATE] = finish_turn, [STAGE_SECOND] = on_second},
 };
 
 /* --- life --- */
