@@ -18,6 +18,7 @@ bench-floor: ## CPU above ok_server's, beside both peers, and the cost of hash s
 bench-forms: ## one server and failover, at ordinary and full load (BASELINE=another build); needs root
 bench-libraries: ## the memory of what real libraries write, beside both peers
 bench-limits: ## what a rate limit costs, beside INCR and the peers' scripts
+bench-many-proxies: ## what 200 proxies cost at rest, in messages and in a failover, beside three
 bench-migration: ## moving a third of five million keys, beside both peers
 bench-mixes: ## five mixes from public sources, on one server and on shards
 bench-persistence: ## what durability costs, beside both peers and the disk's own rate
@@ -46,6 +47,7 @@ bench-watching: BENCH_HELPERS := build/release/crowd
 bench: BENCH_SCRIPT := $(if $(ARGS),run,whole $(PARTS))
 bench-commands: BENCH_SCRIPT := all_commands
 bench-libraries: BENCH_SCRIPT := library_memory
+bench-many-proxies: BENCH_SCRIPT := many_proxies
 bench-site-links: BENCH_SCRIPT := site_links.py
 
 bench: BENCH_THEN := tests/bench/publish
