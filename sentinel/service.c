@@ -2,7 +2,8 @@
  *
  * The controller has no io and no clock. This file implements its callbacks (store the state, send to a
  * peer, send to a server, emit an event) and drives it with two timers: `tick` runs the periodic work of
- * all modules every 50 ms, and `decision` fires at the controller's next deadline.
+ * all modules every 50 ms, and `decision` fires at the controller's next deadline. While the controller
+ * rests, both run in a turn that a heartbeat has caused anyway, so neither timer fires.
  *
  * A tick that comes very late shows that the process was stalled. The stalled time is subtracted from the
  * controller's clock, so that servers are not blamed for silence that the sentinel could not observe.
@@ -288,14 +289,20 @@ static void arm_decision_timer(struct service *s) {
         io_timer_set(s->io, &s->decision, at_us + s->monitored.watch.stalled_us);
 }
 
+static void schedule_tick(struct service *s, int64_t period_us) {
+    s->tick_period_us = period_us;
+    io_timer_set(s->io, &s->tick, s->ticked_us + period_us + TICK_SLACK_US);
+}
+
 static void on_tick(struct io_timer *timer) {
     struct service *s = LIST_OWNER(timer, struct service, tick);
     /* Negative for an early tick. */
-    int64_t now_us = io_now_us(s->io), late_us = now_us - s->ticked_us - TICK_US;
+    int64_t now_us = io_now_us(s->io), late_us = now_us - s->ticked_us - s->tick_period_us;
     if (late_us > STALL_US) s->monitored.watch.stalled_us += late_us;
     bool second = now_us / 1000000 != s->ticked_us / 1000000;
     s->ticked_us = now_us;
-    io_timer_set(s->io, timer, now_us + TICK_US + TICK_SLACK_US);
+    schedule_tick(s, TICK_US);
+    if (s->monitored.watch.wants_early_tick) controller_disturb(s->controller, now_of(s));
     s->monitored.watch.wants_early_tick = false;
     monitored_tick(&s->monitored);
     peers_tick(&s->peers);
@@ -332,6 +339,14 @@ static void on_decision(struct io_timer *timer) {
     if (s->stopping) return;
     if (io_now_us(s->io) - s->ticked_us >= TICK_US) on_tick(&s->tick);
     controller_tick(s->controller, now_of(s));
+    if (controller_rests(s->controller)) schedule_tick(s, CONTROLLER_REST_US);
+}
+
+/* A wake-up costs more than all that a tick does at rest. */
+static void tick_if_awake(struct service *s) {
+    if (!list_empty(&s->context.health_requests)) controller_disturb(s->controller, now_of(s));
+    if (controller_rests(s->controller) && io_now_us(s->io) - s->ticked_us >= TICK_US)
+        on_decision(&s->decision);
 }
 
 /* --- start and stop --- */
@@ -414,6 +429,7 @@ bool service_start(struct service *s) {
     if (s->options.use_tls) tls_check_outgoing(&s->options.tls, "tls-replication");
     if (s->options.use_tls) s->options.settings.tls = &s->options.tls;
     s->started_us = s->ticked_us = io_now_us(s->io);
+    s->tick_period_us = TICK_US;
     clients_init(&s->clients, s->io, &s->log, &s->options.clients, &s->options.tls, &s->options.users,
                  command_run, &s->context);
     s->events = (struct events){.log = &s->log, .clients = &s->clients, .settings = &s->options.settings};
@@ -466,6 +482,7 @@ bool service_turn(struct service *s) {
         io_timer_set(s->io, &s->tick, soon_us);
     arm_decision_timer(s);
     io_turn(s->io, -1);
+    tick_if_awake(s);
     /* A rewrite blocks. A failover has just had the state written, and that write shows if the disk hangs. */
     if (s->context.config_dirty || (s->file_lacks_record && !s->store.busy)) {
         s->file_lacks_record = false;
@@ -482,6 +499,7 @@ bool service_turn(struct service *s) {
 void service_stop(struct service *s) {
     if (s->stopping) return;
     s->stopping = true;
+    if (s->tick_period_us > TICK_US) schedule_tick(s, TICK_US); /* ticks free what has drained */
     clients_close(&s->clients);
     live_view_close(s->view);
     http_server_close(s->metrics.monitoring.http);

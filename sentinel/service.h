@@ -43,6 +43,7 @@ struct service {
     struct io_timer tick, decision;
     char run_id[41];
     int64_t started_us, ticked_us;
+    int64_t tick_period_us; /* from ticked_us to the next tick, if it is neither early nor late */
     bool address_known;     /* own_address_find succeeded on the last attempt */
     bool stopping;          /* never reset; timers and store completions no longer reach the controller */
     bool file_lacks_record; /* the configuration file is to be rewritten after a change of the record */

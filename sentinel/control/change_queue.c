@@ -126,6 +126,7 @@ void change_queue_add(struct controller *c, controller_change_fn *fn, controller
     c->pending = mem_realloc(c->pending, (c->pending_count + 1) * sizeof(*c->pending));
     c->pending[c->pending_count++] = (struct pending_change){
         .change = fn, .done = done, .arg = arg, .deadline_us = c->now_us + timeout_us};
+    controller_disturb(c, c->now_us);
     submit(c);
 }
 

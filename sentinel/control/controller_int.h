@@ -215,6 +215,8 @@ struct controller {
     struct register_node *reg;
     struct rng rng;
     int64_t now_us, swept_us, started_us;
+    int64_t disturbed_us; /* see controller_disturb */
+    bool swept_at_rest;   /* the latest sweep began a rest */
     char host[RECORD_HOST_MAX + 1];
     uint16_t port;
 

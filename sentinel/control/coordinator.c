@@ -55,6 +55,7 @@ static void begin(struct controller *c, struct watched_group *w, enum failover_k
     }
     must(w->failover == NULL && register_is_member(c->reg));
     must(w->member_count == g->member_count);
+    controller_disturb(c, c->now_us);
     report_begin(c, w);
     w->failover = failover_create(
         kind, &c->record, g, observed, &last, target,
@@ -163,6 +164,7 @@ void coordinator_fence(struct controller *c, struct watched_group *w, const char
         w->fence_epoch = epoch;
         w->fenced_us = c->now_us;
         c->state_seq++;
+        controller_disturb(c, c->now_us);
         char vote[RECORD_ID_LEN + 24];
         snprintf(vote, sizeof(vote), "%s %llu", from, (unsigned long long)epoch);
         c->ops->event(c->owner, "+vote-for-leader", NULL, NULL, vote);

@@ -14,7 +14,9 @@
 #include "sentinel/record/standby_changes.h"
 
 #define SWEEP_US       25000
-#define BEAT_US        100000 /* interval between a Torc server's heartbeats */
+#define SLEPT_US       75000   /* a sweep that is later than this means that the process was suspended */
+#define CALM_US        1000000 /* the controller rests only after this long without a disturbance */
+#define BEAT_US        100000  /* interval between a Torc server's heartbeats */
 #define PUSH_RETRY_US  1000000
 #define VOTE_REPEAT_US 1000000
 #define BEHIND_US      3000000                        /* time that a new primary gets to start its epoch */
@@ -183,6 +185,7 @@ static void next_epoch(struct controller *c, struct watched_group *w, const stru
 /* Rebuilds c->groups for the new record. Groups are matched by name and members by id, so that they keep
  * their fences, failovers and observed state. */
 void watch_record(struct controller *c, const struct record *before) {
+    controller_disturb(c, c->now_us);
     struct watched_group *old = c->groups;
     unsigned old_count = c->group_count;
     bool sentinels = same_sentinels(before, &c->record), moves_differ = migration_differs(before, &c->record);
@@ -339,6 +342,7 @@ static void set_down(struct controller *c, struct watched_member *m, bool down) 
     const struct record_group *g = watch_record_group(c, w);
     if (m->down == down) return;
     m->down = down;
+    controller_disturb(c, c->now_us);
     c->ops->event(c->owner, down ? "+sdown" : "-sdown", g, &g->members[m->index], "");
     if (down) tell_failover_down(c, w, m);
     vote(c, w);
@@ -630,6 +634,7 @@ struct controller_answer controller_member_observed(struct controller *c, const 
     bool is_new_kind = !m->heard || m->observed.guarded != observed->guarded;
     note_silence(c, w, m, observed);
     if (m->observed.version != observed->version) m->outdated_us = 0;
+    if (m->observed.state != observed->state) controller_disturb(c, c->now_us);
     m->observed = *observed;
     if (cannot_meet_zone_demand(watch_record_group(c, w), m)) m->observed.priority = 0;
     m->heard_us = now_us;
@@ -675,10 +680,44 @@ void controller_member_lost(struct controller *c, const char *member_id, int64_t
     controller_leave(c);
 }
 
+/* --- sweeps, and the rest between them --- */
+
+void controller_disturb(struct controller *c, int64_t now_us) {
+    c->disturbed_us = now_us;
+}
+
+bool controller_rests(const struct controller *c) {
+    return c->swept_at_rest && c->disturbed_us < c->swept_us;
+}
+
+/* Whether all members send heartbeats and have their roles. None may reach its limit of silence during a
+ * rest, even if that is longer by a suspension too short to be noticed. */
+static bool group_may_rest(const struct controller *c, const struct watched_group *w) {
+    if (w->failover || w->fence_epoch > watch_record_group(c, w)->epoch) return false;
+    for (unsigned i = 0; i < w->member_count; i++) {
+        const struct watched_member *m = w->members[i];
+        enum member_state usual = m == watch_primary(c, w) ? MEMBER_LEADING : MEMBER_FOLLOWING;
+        if (m->down || !m->observed.guarded || m->observed.state != usual ||
+            c->now_us + CONTROLLER_REST_US + SLEPT_US >= m->heard_us + silence_limit_us(c, w, m))
+            return false;
+    }
+    return true;
+}
+
+static bool may_rest(const struct controller *c) {
+    const struct record *r = &c->record;
+    if (c->group_count == 0 || c->pending_count || c->now_us < c->disturbed_us + CALM_US ||
+        move_is_active(&r->move) || move_plan_is_active(&r->plan) || pin_change_is_active(&r->pin_change))
+        return false;
+    for (unsigned i = 0; i < c->group_count; i++)
+        if (!group_may_rest(c, &c->groups[i])) return false;
+    return true;
+}
+
 static void sweep(struct controller *c, int64_t gap_us) {
     c->swept_us = c->now_us;
     /* If this process was suspended it could not hear heartbeats, so that time does not count as silence. */
-    int64_t slept_us = gap_us > 4 * SWEEP_US ? gap_us : 0;
+    int64_t slept_us = gap_us > (c->swept_at_rest ? CONTROLLER_REST_US : SWEEP_US) + SLEPT_US ? gap_us : 0;
     for (unsigned i = 0; i < c->group_count; i++) {
         struct watched_group *w = &c->groups[i];
         for (unsigned j = 0; j < w->member_count; j++) {
@@ -702,11 +741,13 @@ void watch_tick(struct controller *c) {
     c->failover_due_us = INT64_MAX;
     for (unsigned i = 0; i < c->group_count; i++)
         if (sweeps || c->groups[i].failover) coordinator_run(c, &c->groups[i]);
+    if (sweeps) c->swept_at_rest = may_rest(c);
 }
 
 int64_t controller_wakes_at(const struct controller *c) {
     int64_t at_us = register_wakes_at(c->reg);
-    if (c->group_count && c->swept_us + SWEEP_US < at_us) at_us = c->swept_us + SWEEP_US;
+    int64_t sweep_us = c->swept_us + (controller_rests(c) ? CONTROLLER_REST_US : SWEEP_US);
+    if (c->group_count && sweep_us < at_us) at_us = sweep_us;
     if (c->join_port && c->join_us < at_us) at_us = c->join_us;
     return c->failover_due_us < at_us ? c->failover_due_us : at_us;
 }

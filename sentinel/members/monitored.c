@@ -437,6 +437,7 @@ static void on_bye(struct server *s) {
         log_notice(mon->watch.log, "%s:%u is shutting down, but no replica can be promoted yet: %s", s->host,
                    s->port, buf_cstr(&why));
         s->handover_until_us = watch_now_us(&mon->watch) + HANDOVER_US;
+        controller_disturb(mon->controller, watch_now_us(&mon->watch));
     }
     buf_deinit(&why);
 }

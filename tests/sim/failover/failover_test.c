@@ -58,6 +58,35 @@ static void a_primary_that_receives_nothing_is_replaced(void **state) {
     assert_replaced_within(w, primary, 1500000);
 }
 
+/* The sentinels rest by then, and each round meets them at another moment of their rest. */
+static int64_t mean_gap_us(bool is_killed) {
+    enum { ROUNDS = 20 };
+    int64_t sum_us = 0;
+    for (int round = 0; round < ROUNDS; round++) {
+        char failure[FAILURE_MAX];
+        struct world *w =
+            world_create((uint64_t)round + 1, (struct world_config){LEASES_ONLY, 1, false, false});
+        int primary = world_primary(w, 0);
+        world_run(w, 1500000 + round * 5000);
+        if (is_killed)
+            world_stop_server(w, primary, END_KILLED);
+        else
+            world_pause_server(w, primary, true);
+        world_run(w, 2000000);
+        assert_int_not_equal(world_primary(w, 0), primary);
+        sum_us += w->longest_gap_us;
+        world_destroy(w, failure);
+        assert_string_equal(failure, "");
+    }
+    print_message("no write was acknowledged for %lld ms on average\n", (long long)sum_us / ROUNDS / 1000);
+    return sum_us / ROUNDS;
+}
+
+static void resting_sentinels_replace_a_primary_as_fast(void **state) {
+    assert_true(mean_gap_us(true) < 410000);
+    assert_true(mean_gap_us(false) < 670000);
+}
+
 /* --- random faults --- */
 
 static void run_random_faults(uint64_t seed, struct world_config config, struct world_result *result) {
@@ -320,6 +349,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_dead_primary_is_replaced),
         cmocka_unit_test(a_primary_that_receives_nothing_is_replaced),
+        cmocka_unit_test(resting_sentinels_replace_a_primary_as_fast),
         cmocka_unit_test(a_seed_replays_to_the_byte),
         cmocka_unit_test(random_faults_with_acks_and_leases),
         cmocka_unit_test(random_faults_with_leases_only),

@@ -221,14 +221,17 @@ static void all_dead_primaries_are_replaced(void **state) {
     live(1000);
     print_message("a second of %d groups takes each sentinel %ld ms\n", GROUPS,
                   (long)((clock() - begin) * 1000 / CLOCKS_PER_SEC / SENTINELS));
+    assert_true(controller_rests(sentinels[0]));
     for (unsigned s = 0; s < SERVERS; s += 2) {
         servers[s].dead = true;
         for (unsigned i = 0; i < SENTINELS; i++)
             post(1, LOST, i, s);
     }
     unsigned begin_ms = now_ms;
-    while (leaderless() && now_ms < begin_ms + 10000)
+    while (leaderless() && now_ms < begin_ms + 10000) {
         live(1);
+        assert_false(controller_rests(sentinels[0]));
+    }
     print_message("all have a primary again after %u ms\n", now_ms - begin_ms);
     assert_true(now_ms - begin_ms < 2000);
     for (unsigned i = 0; i < SENTINELS; i++)
