@@ -10,7 +10,7 @@
 #define SEEDS 4
 #endif
 
-#define PLANTED_SEEDS 20
+#define PLANTED_SEEDS 300 /* only about one world in a hundred finds RECEIPTS_PLANT_NOT_FILLED */
 
 static void skip_if_sanitized(void) {
 #ifdef TORC_SANITIZED
