@@ -1,6 +1,7 @@
 /* See outage.h. */
 #include "proxy/ordering/outage.h"
 #include "proxy/ordering/detour.h"
+#include "proxy/ordering/recovery.h"
 #include "proxy/ordering/wait_for_keys.h"
 #include <sys/param.h>
 
@@ -59,26 +60,72 @@ static enum outage_verdict extend(struct request *whole) {
     return OUTAGE_EXTENDS;
 }
 
-/* A request of the proxy itself cannot be extended, and as a probe it would hold up those of clients. A pop
+/* The holder of an idle lock probably waits for this shard. It is a lost one only if all others are well. */
+static const struct upstream *suspect(struct servers *s) {
+    TOPOLOGY_FOR(shard, s->map) {
+        const struct upstream *u = servers_upstream(s, shard);
+        if (upstream_is_unavailable(u) && !upstream_is_lost(u)) return u;
+    }
+    return servers_unavailable(s);
+}
+
+static bool may_have_run(const struct backend *b, const struct request *r) {
+    if (b->state == BACKEND_CLOSING) return r->name || backend_has_sent(b, r);
+    return request_has_error(r, ERROR_UNCONFIRMED);
+}
+
+/* An inquiry goes on after its client has left, because it fences the request, which could otherwise run
+ * after the client's own retry. It may also bring an element that has to be put back.
+ *
+ * A request of the proxy itself cannot be extended, and as a probe it would hold up those of clients. A pop
  * on several shards (client.waiter) has its own timeout, and is repeated anyway. */
-enum outage_verdict outage_judge(struct thread *t, struct request *whole, struct slice text,
-                                 const struct upstream *u, int64_t *since_us) {
+static enum outage_verdict judge_wait(struct thread *t, const struct outage_case *k) {
+    struct request *whole = k->whole;
     struct client *c = whole->client;
-    bool is_down = upstream_is_unavailable(u);
-    outage_begin_wait(whole, u);
-    if (!is_down) request_set_state(whole, REQUEST_AWAITS_REPLY);
-    if (t->closing || outage_drops(whole)) return OUTAGE_FAILS;
-    bool is_over = retry_is_over(t, start_of_wait_us(whole, u, *since_us));
+    const struct upstream *u = k->shard;
+    bool is_in_doubt = k->cause == OUTAGE_IN_DOUBT, is_down = upstream_is_unavailable(u);
+    if (k->needs_others) *k->since_us = servers_wait_start_us(t->members[CREW_SERVERS], *k->since_us);
+    if (k->cause != OUTAGE_REDIRECTED && !k->blocks) {
+        outage_begin_wait(whole, u);
+        if (!is_down) request_set_state(whole, REQUEST_AWAITS_REPLY);
+    }
+    if (k->cause == OUTAGE_REDIRECTED || outage_drops(whole)) {
+        bool goes_on = k->cause == OUTAGE_REDIRECTED || is_in_doubt;
+        return goes_on && !retry_is_over(t, upstream_wait_start_us(u, *k->since_us)) ? OUTAGE_RESENDS
+                                                                                     : OUTAGE_FAILS;
+    }
+    if (k->blocks && t->conf->set_timeout_ms == 0) {
+        if (c) *k->since_us = io_now_us(t->io);
+        return c || (is_in_doubt && io_now_us(t->io) - *k->since_us < RECEIPT_LIFETIME_US) ? OUTAGE_RESENDS
+                                                                                           : OUTAGE_FAILS;
+    }
+    bool is_over = retry_is_over(t, start_of_wait_us(whole, u, *k->since_us));
     if (c == NULL && upstream_is_lost(u)) return OUTAGE_FAILS;
-    if (c == NULL || c->waiter) return is_over ? OUTAGE_FAILS : OUTAGE_WAITS;
-    if (gives_way(c, text, u)) return OUTAGE_FAILS;
-    if (whole->is_awaited ? is_down : is_over && wait_for_keys_in(c, text)) {
+    if (c == NULL || c->waiter || k->blocks) return is_over ? OUTAGE_FAILS : OUTAGE_RESENDS;
+    if (gives_way(c, k->text, u)) return OUTAGE_FAILS;
+    bool lasts = is_down || (k->needs_others && k->cause != OUTAGE_UNAVAILABLE);
+    if (whole->is_awaited ? lasts : is_over && wait_for_keys_in(c, k->text)) {
         whole->is_awaited = c->first == whole;
-        *since_us = io_now_us(t->io);
+        *k->since_us = io_now_us(t->io);
         return extend(whole);
     }
     if (is_over) return OUTAGE_FAILS;
-    return upstream_is_lost(u) || outage_has_extended(whole) ? extend(whole) : OUTAGE_WAITS;
+    return upstream_is_lost(u) || outage_has_extended(whole) ? extend(whole) : OUTAGE_RESENDS;
+}
+
+enum outage_verdict outage_judge(struct thread *t, const struct outage_case *k) {
+    if (t->closing) return OUTAGE_FAILS;
+    if (k->attempt) {
+        if (k->is_repeatable || !may_have_run(k->backend, k->attempt)) return OUTAGE_RESENDS;
+        return recovery_is_possible(k->backend, k->attempt) ? OUTAGE_INQUIRES : OUTAGE_FAILS;
+    }
+    enum outage_verdict verdict = judge_wait(t, k);
+    return k->cause == OUTAGE_IN_DOUBT && verdict != OUTAGE_FAILS ? OUTAGE_INQUIRES : verdict;
+}
+
+void outage_excuse_hold(const struct thread *t, const struct request *attempt, int64_t *since_us) {
+    if (*since_us && t->conf->set_timeout_ms == 0)
+        *since_us += io_now_us(t->io) - MAX(attempt->sent_us, *since_us);
 }
 
 void outage_retry(struct thread *t, struct retry *retry, unsigned tries, const struct upstream *u,
@@ -102,7 +149,8 @@ void outage_pause(struct thread *t, struct outage_wait *wait) {
 }
 
 bool outage_repeats(struct thread *t, struct outage_wait *wait, struct slice text, const struct upstream *u) {
-    if (outage_judge(t, wait->whole, text, u, &wait->since_us) == OUTAGE_FAILS) return false;
+    struct outage_case k = {.whole = wait->whole, .text = text, .shard = u, .since_us = &wait->since_us};
+    if (outage_judge(t, &k) == OUTAGE_FAILS) return false;
     outage_begin_wait(wait->whole, u);
     retry_after(t, &wait->retry, wait->tries++, end_pause);
     return true;
@@ -125,13 +173,27 @@ bool outage_may_hold_locks(struct servers *s) {
     return may;
 }
 
-bool outage_waits_for_lock(struct request *whole, struct slice text) {
+/* A server reports a lock only when that has been idle for a while. If a shard is down, that time counts. */
+bool outage_waits_for_lock(struct request *attempt, struct slice text) {
+    struct request *whole = attempt->whole ? attempt->whole : attempt;
     struct client *c = whole->client;
-    if (c == NULL || c->thread->closing || !outage_may_hold_locks(c->servers)) return false;
+    if (c == NULL || !outage_may_hold_locks(c->servers)) return false;
+    const struct upstream *u = suspect(c->servers);
     outage_note(c);
-    bool is_over = retry_is_over(c->thread, servers_wait_start_us(c->servers, c->outage.since_us));
-    if (is_over && !wait_for_keys_in(c, text)) return false;
+    if (u && u->down_since_us)
+        c->outage.since_us = MIN(c->outage.since_us, MAX(attempt->sent_us, u->down_since_us));
+    int64_t since_us = c->outage.since_us;
+    struct outage_case k = {.whole = whole, text, u, &since_us, OUTAGE_LOCKED, .needs_others = true};
+    if (outage_judge(c->thread, &k) == OUTAGE_FAILS) return false;
     request_set_state(whole, REQUEST_AWAITS_LOCK);
     detour_begin(whole);
     return true;
+}
+
+void outage_await_lock(struct request *whole, struct retry *retry,
+                       void (*run)(struct thread *t, struct retry *retry)) {
+    if (whole->client->first == whole)
+        retry_after(whole->client->thread, retry, UINT8_MAX, run);
+    else
+        detour_wait(whole, retry, run);
 }

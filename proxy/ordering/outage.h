@@ -22,18 +22,40 @@
 #include "proxy/clients/client.h"
 #include "proxy/core/retry.h"
 
+enum outage_cause {
+    OUTAGE_UNAVAILABLE, /* its shard could not take it */
+    OUTAGE_REDIRECTED,  /* its slot has another owner. That is no outage, so only rule 3 applies */
+    OUTAGE_LOCKED,      /* by a transaction across shards, which may wait for any of them */
+    OUTAGE_IN_DOUBT,    /* it may have run, and the inquiry has no answer yet */
+};
+
+/* A request to judge: either `attempt` has just failed on `backend`, or a pause has ended. */
+struct outage_case {
+    const struct backend *backend;
+    const struct request *attempt;
+    bool is_repeatable; /* a second run would do no harm */
+    /* After a pause: */
+    struct request *whole;
+    struct slice text;            /* the commands with its keys */
+    const struct upstream *shard; /* the primary that it needs, or NULL */
+    int64_t *since_us;            /* the start of its wait, which the judge may move */
+    enum outage_cause cause;
+    bool blocks;       /* it has a timeout of its own */
+    bool needs_others; /* the failover of any shard may delay it */
+};
+
 enum outage_verdict {
-    OUTAGE_WAITS,   /* the request is sent again as soon as it gets a connection */
-    OUTAGE_EXTENDS, /* the same, but it must stop being a probe */
-    OUTAGE_DEFERS,  /* a detour has begun, and the request waits there for its turn */
+    OUTAGE_RESENDS,  /* the request waits for a connection, and is then sent again */
+    OUTAGE_EXTENDS,  /* the same, but it must stop being a probe */
+    OUTAGE_DEFERS,   /* a detour has begun, and the request waits there for its turn */
+    OUTAGE_INQUIRES, /* its shard is asked whether it has run (recovery.h) */
     OUTAGE_FAILS,
 };
 
-/* Applies the rule to `whole`, and sets its state. Call it before each retry. `text` holds the commands with
- * the request's keys, and `u` is the primary that it needs, or NULL. *since_us is the start of the wait; rule
- * 4 resets it to now. */
-enum outage_verdict outage_judge(struct thread *t, struct request *whole, struct slice text,
-                                 const struct upstream *u, int64_t *since_us);
+/* Call it after each failed attempt that may have run, and before each retry. It sets the request's state. */
+enum outage_verdict outage_judge(struct thread *t, const struct outage_case *request);
+/* Call it when a server has refused `attempt`. The time for which it has held that is no part of the wait. */
+void outage_excuse_hold(const struct thread *t, const struct request *attempt, int64_t *since_us);
 bool outage_has_extended(const struct request *r);
 /* Like retry_after, for a request that has got no connection to `u`. If that is lost, the first pause ends
  * with the next turn, or a busy connection could not get rid of such requests as fast as they come. */
@@ -73,8 +95,11 @@ void outage_pause(struct thread *t, struct outage_wait *wait);
 /* Whether a failed primary may be the reason why keys stay locked. Unless request-timeout is set, the answer
  * is yes, because requests run into a silent primary's locks before the proxy notices its failure. */
 bool outage_may_hold_locks(struct servers *s);
-/* Whether `whole`, which has got ERROR_LOCKED, is to be sent again. If so, its client has begun a detour. The
- * first request of its queue retries after a pause, and any other waits in the detour. */
-bool outage_waits_for_lock(struct request *whole, struct slice text);
+/* Whether a request whose `attempt` has got ERROR_LOCKED is to be sent again. If so, its client has begun a
+ * detour, and the caller goes on with outage_await_lock. */
+bool outage_waits_for_lock(struct request *attempt, struct slice text);
+/* The first request of a queue retries after a pause, and any other waits in the detour. */
+void outage_await_lock(struct request *whole, struct retry *retry,
+                       void (*run)(struct thread *t, struct retry *retry));
 
 #endif

@@ -9,7 +9,6 @@
 #include "proxy/ordering/detour.h"
 #include "proxy/ordering/old_receipts.h"
 #include "proxy/ordering/outage.h"
-#include "proxy/ordering/wait_for_keys.h"
 #include "proxy/servers/script_errors.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -127,42 +126,26 @@ static void on_answer(struct request *answer) {
 
 /* --- asking --- */
 
-/* Whether the inquiry about a blocking command goes on. A pop is answered at its own timeout, while the
- * inquiry continues. Any other blocking command may have moved an element that cannot be put back, so its
- * client waits for the outcome. */
-static bool blocking_waits(struct inquiry *q) {
+/* A pop is answered at its own timeout, while the inquiry continues. Any other blocking command may have
+ * moved an element that cannot be put back, so its client waits for the outcome. */
+static void tend_blocked_client(struct inquiry *q) {
     struct request *r = q->of.request;
-    int64_t now_us = io_now_us(q->thread->io);
     if (r->client && outage_drops(r)) client_close(r->client, false);
-    if (r->client == NULL) return blocked_pops(r->spec) && now_us - q->since_us < RECEIPT_LIFETIME_US;
-    q->since_us = now_us;
-    if (now_us < q->of.timeout_at_us || !blocked_pops(r->spec) || r->client->tracker || r->client->first != r)
-        return true;
+    if (r->client == NULL || io_now_us(q->thread->io) < q->of.timeout_at_us) return;
+    if (!blocked_pops(r->spec) || r->client->tracker || r->client->first != r) return;
+    q->since_us = io_now_us(q->thread->io);
     blocked_time_out(q->thread, r);
     buf_clear(&r->reply);
-    return true;
 }
 
-/* Whether the inquiry about a request across shards goes on. Its answer depends on all participants. A
- * blocking command has its own timeout (waiters.h), and an element that it has popped must be put back. */
-static bool across_waits(struct inquiry *q) {
+/* A blocking command across shards has its timeout in waiters.h. */
+static bool goes_on(struct inquiry *q, const struct upstream *u) {
     struct thread *t = q->thread;
-    const struct request *whole = q->of.whole;
-    q->since_us = servers_wait_start_us(t->members[CREW_SERVERS], q->since_us);
-    if (t->closing || t->conf->set_timeout_ms) return false;
-    bool blocks = whole->spec->flags & COMMAND_BLOCKING;
-    if (whole->client == NULL) return blocks && io_now_us(t->io) - q->since_us < RECEIPT_LIFETIME_US;
-    return (blocks || wait_for_keys_in(whole->client, q->of.text)) && !outage_drops(whole);
-}
-
-/* Whether the inquiry goes on. It does so even after the client has disconnected, because it fences the
- * request, which could otherwise run after the client's own retry. */
-static bool may_wait(struct inquiry *q, const struct upstream *u) {
-    struct thread *t = q->thread;
-    if (q->of.timeout_at_us && t->conf->set_timeout_ms == 0) return !t->closing && blocking_waits(q);
-    if (q->is_across && across_waits(q)) return true;
-    if (outage_drops(q->of.whole)) return !retry_is_over(t, upstream_wait_start_us(u, q->since_us));
-    return outage_judge(t, q->of.whole, q->of.text, u, &q->since_us) != OUTAGE_FAILS;
+    struct outage_case k = {
+        .whole = q->of.whole, q->of.text, u, &q->since_us, OUTAGE_IN_DOUBT, .needs_others = q->is_across};
+    if (q->of.timeout_at_us && t->conf->set_timeout_ms == 0 && !t->closing) tend_blocked_client(q);
+    k.blocks = q->of.timeout_at_us || (q->is_across && q->of.whole->spec->flags & COMMAND_BLOCKING);
+    return outage_judge(t, &k) == OUTAGE_INQUIRES;
 }
 
 static void name_state(struct inquiry *q, const struct upstream *u) {
@@ -175,7 +158,7 @@ static void ask(struct thread *t, struct retry *retry) {
     struct servers *s = t->members[CREW_SERVERS];
     const struct request_name *name = q->of.request->name;
     uint16_t shard = topology_shard_named(s->map, slice_of(name->shard));
-    if (shard == TOPOLOGY_NONE || !may_wait(q, servers_upstream(s, shard))) {
+    if (shard == TOPOLOGY_NONE || !goes_on(q, servers_upstream(s, shard))) {
         give_up(q);
         return;
     }
@@ -198,13 +181,9 @@ static void ask(struct thread *t, struct retry *retry) {
 
 /* --- beginning --- */
 
-static bool was_sent(const struct backend *b, const struct request *r) {
-    return r->text_at < b->out.given;
-}
-
 bool recovery_is_possible(const struct backend *b, const struct request *r) {
-    if (b->upstream->thread->closing || r->flags & REQUEST_PASSING) return false;
-    return was_sent(b, r) ? b->understands[VERB_SENDER] || old_receipts_cover(b, r) : r->name != NULL;
+    if (r->flags & REQUEST_PASSING) return false;
+    return backend_has_sent(b, r) ? b->understands[VERB_SENDER] || old_receipts_cover(b, r) : r->name != NULL;
 }
 
 /* Names `r` for the inquiry. Only a lost connection must be fenced: after UNCONFIRMED, the request has
@@ -233,8 +212,8 @@ void recovery_begin(struct backend *b, const struct recovery *recovery) {
     bool counts_from_send = (!q->was_lost && !q->is_across) || u->thread->conf->set_timeout_ms;
     q->since_us = counts_from_send && !recovery->timeout_at_us ? r->sent_us : io_now_us(u->thread->io);
     list_init(&q->doubt);
-    if (was_sent(b, r)) give_name(b, r);
-    if (was_sent(b, r) && !b->understands[VERB_SENDER])
+    if (backend_has_sent(b, r)) give_name(b, r);
+    if (backend_has_sent(b, r) && !b->understands[VERB_SENDER])
         old_receipts_format(b, r, q->old_name);
     else if (b->has_refused_repeat && !b->understands[VERB_SENDER] && (b->received || b->sender == 0))
         r->losses = REQUEST_LOSSES_MAX;
@@ -263,7 +242,8 @@ static void answer_part(struct thread *t, struct request *r, bool may_resend, vo
 
 bool recovery_take_part(struct backend *b, struct request *r, struct request *whole, struct request *named,
                         struct slice text) {
-    if (!recovery_is_possible(b, r)) return false;
+    if (outage_judge(b->upstream->thread, &(struct outage_case){b, .attempt = r}) != OUTAGE_INQUIRES)
+        return false;
     recovery_begin(b, &(struct recovery){r, whole, text, .done = answer_part, .arg = named});
     return true;
 }

@@ -34,8 +34,8 @@ struct recovery {
 };
 void recovery_begin(struct backend *b, const struct recovery *recovery);
 
-/* Like recovery_begin, for a request whose owner creates a new request for each attempt. Returns false if
- * recovery is impossible. Otherwise `r` is answered when the inquiry ends. If `r` has not run, it gets the
+/* Like recovery_begin, for a request whose owner creates a new request for each attempt. Returns false unless
+ * outage_judge wants an inquiry. Then `r` is answered when the inquiry ends. If `r` has not run, it gets the
  * error of an unsent request, and its name is copied to `named`. */
 bool recovery_take_part(struct backend *b, struct request *r, struct request *whole, struct request *named,
                         struct slice text);

@@ -166,22 +166,6 @@ static void stop_probing(struct thread *t, struct request *r) {
     r->flags &= (uint16_t) ~(REQUEST_PROBES | REQUEST_LEARNS_OWNER);
 }
 
-/* Sets *late if the parked request has waited too long. Returns false if the request now waits in a detour
- * instead. */
-static bool judge_wait(struct thread *t, struct parked *p, const struct upstream *owner, bool *late) {
-    struct request *r = p->request, *whole = r->whole ? r->whole : r;
-    if (p->timeout_at_us && p->waits && t->conf->set_timeout_ms == 0) r->moved_us = io_now_us(t->io);
-    if (!p->waits || p->timeout_at_us || r->done == NULL) {
-        *late = retry_is_over(t, upstream_wait_start_us(owner, r->moved_us));
-        return true;
-    }
-    enum outage_verdict verdict = outage_judge(t, whole, buf_slice(&p->text), owner, &r->moved_us);
-    *late = verdict == OUTAGE_FAILS;
-    if (verdict == OUTAGE_EXTENDS || verdict == OUTAGE_DEFERS) stop_probing(t, r);
-    if (verdict == OUTAGE_DEFERS) detour_wait(whole, &p->retry, resend_aside);
-    return verdict != OUTAGE_DEFERS;
-}
-
 /* Resends a parked request, or fails it. A probe whose client has left is failed too, which resumes the
  * requests that wait for it. */
 static void resend(struct thread *t, struct retry *retry) {
@@ -196,8 +180,20 @@ static void resend(struct thread *t, struct retry *retry) {
     close_if_departed(p);
     uint32_t place = s->map->is_pool ? r->place : p->slot; /* a position on a ring is wider than a slot */
     struct upstream *owner = servers_owner(s, place), *to = NULL;
-    bool late;
-    if (!judge_wait(t, p, owner, &late)) return;
+    struct request *whole = r->whole ? r->whole : r;
+    enum outage_cause cause = p->waits && r->done ? OUTAGE_UNAVAILABLE : OUTAGE_REDIRECTED;
+    enum outage_verdict verdict = outage_judge(t, &(struct outage_case){.whole = whole,
+                                                                        buf_slice(&p->text),
+                                                                        owner,
+                                                                        &r->moved_us,
+                                                                        cause,
+                                                                        .blocks = p->timeout_at_us != 0});
+    if (verdict == OUTAGE_EXTENDS || verdict == OUTAGE_DEFERS) stop_probing(t, r);
+    if (verdict == OUTAGE_DEFERS) {
+        detour_wait(whole, retry, resend_aside);
+        return;
+    }
+    bool late = verdict == OUTAGE_FAILS;
     if (r->done && !late) to = p->at[0] ? servers_at(s, p->at) : owner;
     bool times_out = r->client && p->timeout_at_us && io_now_us(t->io) >= p->timeout_at_us &&
                      (upstream_is_unavailable(to) || p->is_locked);
@@ -320,7 +316,7 @@ static void go_across(struct backend *b, struct request *r) {
 /* --- redirects --- */
 
 static bool waits_for_primary(struct backend *b, struct request *r);
-static bool recovers(struct backend *b, struct request *r);
+static bool take_failed(struct backend *b, struct request *r, bool is_repeatable);
 
 /* Returns true if `r`, which was refused without a halt, was parked because its order needs a detour. */
 static bool joins_detour(struct backend *b, struct request *r) {
@@ -340,22 +336,18 @@ static bool lacks_record(const struct servers *s, const struct buf *reply) {
 /* A request that waits for a lock is never the probe, because the other keys of its slot are free. */
 static bool waits_for_lock(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
-    struct request *whole = r->whole ? r->whole : r;
     if (!b->understands[VERB_SENDER]) return false; /* without a halt, later requests may have run */
     if (backend_is_private(b))
         return t->conf->set_timeout_ms == 0 && !t->closing && backend_blocks(b, r) && waits_for_primary(b, r);
     struct buf text = {0};
     backend_read_back(b, r, &text);
-    bool waits = r->place != REQUEST_NO_PLACE && outage_waits_for_lock(whole, buf_slice(&text));
+    bool waits = r->place != REQUEST_NO_PLACE && outage_waits_for_lock(r, buf_slice(&text));
     buf_deinit(&text);
     if (!waits) return false;
     stop_probing(t, r);
     struct retry *parked = park(b, r, (uint16_t)r->place, NULL);
     LIST_OWNER(parked, struct parked, retry)->waits = true;
-    if (whole->client->first == whole)
-        retry_after(t, parked, UINT8_MAX, resend_aside);
-    else
-        detour_wait(whole, parked, resend_aside);
+    outage_await_lock(r->whole ? r->whole : r, parked, resend_aside);
     return true;
 }
 
@@ -364,6 +356,7 @@ bool redirect_refused(struct backend *b, struct request *r) {
     struct servers *s = t->members[CREW_SERVERS];
     char at[TOPOLOGY_TEXT_MAX + 1];
     uint16_t slot;
+    outage_excuse_hold(t, r, &r->moved_us);
     if (backend_blocks(b, r) && io_now_us(t->io) - r->sent_us > BLOCKED_US) {
         r->moved_us = 0; /* earlier redirects belong to an earlier change */
         r->redirects = 0;
@@ -372,8 +365,9 @@ bool redirect_refused(struct backend *b, struct request *r) {
         if (io_now_us(t->io) - r->sent_us > SETTLED_US && request_has_error(r, ERROR_MOVED))
             request_forget_name(r);
     }
-    if (backend_refused_as_replica(b, r) || lacks_record(s, &r->reply)) return waits_for_primary(b, r);
-    if (request_has_error(r, ERROR_UNCONFIRMED)) return recovers(b, r);
+    if (backend_refused_as_replica(b, r) || lacks_record(s, &r->reply) ||
+        request_has_error(r, ERROR_UNCONFIRMED))
+        return take_failed(b, r, false);
     if (request_has_error(r, ERROR_LOCKED)) return waits_for_lock(b, r);
     if (s->map->is_pool) return false; /* in a pool only the ring places keys */
     if (has_parted(r)) {
@@ -399,7 +393,8 @@ bool redirect_refused(struct backend *b, struct request *r) {
     tracking_conns_note_redirect(s, b->conns_id);
     if (r->moved_us == 0) r->moved_us = io_now_us(t->io);
     if (r->redirects < UINT8_MAX) r->redirects++;
-    if (retry_is_over(t, r->moved_us)) {
+    struct outage_case k = {.whole = r, .since_us = &r->moved_us, .cause = OUTAGE_REDIRECTED};
+    if (outage_judge(t, &k) == OUTAGE_FAILS) {
         give_up(t, r, slot);
         return false;
     }
@@ -578,7 +573,7 @@ static void on_recovered(struct thread *t, struct request *r, bool may_resend, v
  * recovered reply does not come from the address that the probe was trying. */
 static bool recovers(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
-    if (!recovery_is_possible(b, r) || !redirect_may_wait(t->members[CREW_SERVERS], r->place)) return false;
+    if (!redirect_may_wait(t->members[CREW_SERVERS], r->place)) return false;
     if (backend_is_private(b) && (!backend_blocks(b, r) || (r->client && r->client->first != r)))
         return false;
     if (r->spec && cursors_apply(r->spec)) return false; /* its cursor would belong to another server */
@@ -595,27 +590,22 @@ static bool recovers(struct backend *b, struct request *r) {
     return true;
 }
 
-/* Retries a blocking command whose connection was lost, if it was not sent or only reads. A pop that was sent
- * needs an inquiry instead (recovery.h), because it may have taken an element. */
-static bool blocks_again(struct backend *b, struct request *r) {
-    if (!backend_blocks(b, r) || r->flags & REQUEST_PASSING) return false;
-    if (r->client == NULL || r->client->flags & CLIENT_CLOSED) return false;
-    if (!b->retired && blocked_has_lost_position(b, r)) return false;
-    if (r->text_at < b->out.given) {
-        if (!(r->spec->flags & COMMAND_READONLY) || r->reply.len) return false;
-        /* Stop if a resent command fails again at once: the command itself may be what breaks each
-         * connection. */
-        if (r->moved_us && io_now_us(b->upstream->thread->io) - r->sent_us <= BLOCKED_US) return false;
-    }
-    if (r->text_at < b->out.given || b->upstream->thread->conf->set_timeout_ms == 0) r->moved_us = 0;
-    return waits_for_primary(b, r);
+static bool take_failed(struct backend *b, struct request *r, bool is_repeatable) {
+    enum outage_verdict verdict =
+        outage_judge(b->upstream->thread, &(struct outage_case){b, r, .is_repeatable = is_repeatable});
+    return verdict == OUTAGE_INQUIRES ? recovers(b, r) : verdict == OUTAGE_RESENDS && waits_for_primary(b, r);
 }
 
-/* A repeated read must not see a later write of its client. Repeats are limited, because the read's own
- * reply may be what ends each connection. */
-static bool may_read_again(const struct backend *b, struct request *r) {
-    if (backend_is_private(b) || !r->spec || !(r->spec->flags & COMMAND_READONLY)) return false;
-    return !(r->flags & REQUEST_PASSING) && !recovery_may_be_passed(r) && ++r->losses < REQUEST_LOSSES_MAX;
+/* Whether a request that was sent needs no inquiry. A repeated read must not see a later write of its client.
+ * Repeats are limited, because the request or its reply may be what ends each connection. */
+static bool is_repeatable(struct backend *b, struct request *r) {
+    if (r->name || !r->spec || !(r->spec->flags & COMMAND_READONLY) || r->flags & REQUEST_PASSING)
+        return false;
+    if (!backend_is_private(b)) return !recovery_may_be_passed(r) && ++r->losses < REQUEST_LOSSES_MAX;
+    if (!backend_blocks(b, r) || r->client == NULL || r->client->flags & CLIENT_CLOSED || r->reply.len)
+        return false;
+    if (!b->retired && blocked_has_lost_position(b, r)) return false;
+    return r->moved_us == 0 || io_now_us(b->upstream->thread->io) - r->sent_us > BLOCKED_US;
 }
 
 /* Tries to send a read to another server. A read that was sent to a former primary is excluded if its client
@@ -628,14 +618,11 @@ static bool may_ask_other(struct backend *b, struct request *r) {
     return !backend_blocks(b, r) && !(b->upstream->demoted_us && has_order) && reads_ask_other(b, r);
 }
 
-/* A request that was not sent, and most reads, are simply repeated. */
 bool redirect_lost(struct backend *b, struct request *r) {
-    if (r->name) return recovers(b, r);
-    if (blocks_again(b, r) || may_ask_other(b, r)) return true;
-    if (r->text_at >= b->out.given) return waits_for_primary(b, r);
-    if (!may_read_again(b, r)) return recovers(b, r);
-    if (b->upstream->thread->conf->set_timeout_ms == 0) r->moved_us = 0;
-    return waits_for_primary(b, r);
+    if (r->name == NULL && may_ask_other(b, r)) return true;
+    bool repeats = backend_has_sent(b, r) && is_repeatable(b, r);
+    if (repeats && (backend_blocks(b, r) || b->upstream->thread->conf->set_timeout_ms == 0)) r->moved_us = 0;
+    return take_failed(b, r, repeats);
 }
 
 static void writes(struct request *r, uint64_t bit) {

@@ -480,7 +480,7 @@ void backend_end(struct backend *b, const char *why, const char *refusal) {
     positions_on_close(b);
     while (b->first) {
         struct request *r = pop(b);
-        bool was_sent = r->text_at < b->out.given;
+        bool was_sent = backend_has_sent(b, r);
         if (is_wanted(r) && backend_is_fresh_read(r)) {
             positions_on_lost(b, r);
             continue;

@@ -209,4 +209,9 @@ void backends_promote(struct upstream *u);
 void backend_write_words(struct backend *b, const struct slice *words, int count);
 void backend_append_words(struct buf *out, const struct slice *words, int count);
 
+/* Whether any byte of `r` may have reached the server. */
+static inline bool backend_has_sent(const struct backend *b, const struct request *r) {
+    return r->text_at < b->out.given;
+}
+
 #endif

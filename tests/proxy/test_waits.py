@@ -61,6 +61,44 @@ def test_a_bystander_is_found_behind_large_jobs(sandbox):
     assert client.read() is None and time.monotonic() - began < 4
 
 
+def test_a_script_with_an_undeclared_key_holds_up_no_healthy_shard(sandbox):
+    deployment = start(sandbox)
+    hidden, session = key_on(deployment, "b"), key_on(deployment, "c")
+    script = "return redis.call('INCR', ARGV[1])"
+    victim = deployment.primary("b")
+    victim.kill()
+    for _ in range(2):
+        assert read_or_error(send(deployment, ["GET", hidden])).startswith("CLUSTERDOWN")
+    job = key_on(deployment, "a", "rq")
+    worker, client = send(deployment, ["EVAL", script, 1, job, hidden]), send(deployment, ["EVAL", script, 1, session, hidden])
+    time.sleep(0.5)  # so that the read is no part of a pipeline
+    client.send("GET", session)
+    began = time.monotonic()
+    assert read_or_error(client).startswith("CLUSTERDOWN")
+    assert client.read() is None and time.monotonic() - began < 4
+    wait_until(lambda: waits_of(deployment, worker).endswith("wait-shard=b"), "the worker waits for the shard of its undeclared key")
+    victim.start()
+    assert worker.read() == 1
+
+
+def test_a_long_hold_does_not_count_against_a_redirect(sandbox):
+    deployment = start(sandbox)
+    key = key_on(deployment, "a")
+    deployment.primary("a").run("CLIENT", "PAUSE", 7000, "WRITE")  # longer than request-timeout
+    plain, queued = send(deployment, ["INCR", key]), send(deployment, ["MULTI"], ["INCR", "{%s}:other" % key], ["EXEC"])
+    status, output = deployment.ctl("--yes", "move", "b", "--slot-of", key)
+    assert status == 0, output
+    assert plain.read() == 1
+    assert [queued.read() for _ in range(3)][-1] == [1]
+
+
+def test_config_get_hides_no_outage(sandbox):
+    deployment = start(sandbox, {"a": 1})
+    deployment.primary("a").kill()
+    assert read_or_error(send(deployment, ["CONFIG", "GET", "maxmemory-policy"])).startswith(("CLUSTERDOWN", "ERR shard"))
+    assert send(deployment, ["CONFIG", "GET", "request-time*"]).read() == [b"request-timeout", b"0"]
+
+
 def test_a_pipeline_in_one_piece_waits_for_a_lost_shard(sandbox):
     """It does not matter that its client once sent a command behind a slow one."""
     deployment = start(sandbox)

@@ -6,12 +6,14 @@ import contextlib
 import os
 import shutil
 import threading
+import time
 
 import pytest
 
 from lib import Deployment, ReplyError, wait_until
 from lib.datasets import run_tool
 from lib.moves import slot_of, start_move, wait_for_move, wait_for_plan
+from lib.resp import read_or_error
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import count, key_on, multi, send_multi, wait_until_settled
 
@@ -281,6 +283,28 @@ def test_a_group_leaves_only_without_commit_records(sandbox):
     transfer.finish()
     wait_for_plan(deployment)
     assert participant.client().get(TARGET) == b"130"
+
+
+def test_a_lock_of_a_dead_coordinator_delays_no_longer_than_its_shard(sandbox):
+    """The two seconds after which a server reports the lock are part of the five. These waits on the clock are the rules' own."""
+    deployment = start(sandbox)
+    deployment.proxy.run("CONFIG", "SET", "request-timeout", 0)
+    transfer = Transfer(deployment)  # its client stays, or others would wait for its write
+    transfer.coordinator.kill()
+    began, locked = time.monotonic(), deployment.proxy.connect()
+    dead = [deployment.proxy.connect() for _ in range(20)]  # so that each thread of the proxy notices the crash
+    locked.send("GET", SOURCE)
+    for connection in dead:
+        connection.send("GET", TARGET)
+    assert read_or_error(dead[-1]).startswith(("CLUSTERDOWN", "ERR shard"))
+    down_s = time.monotonic() - began
+    assert read_or_error(locked).startswith("TRYAGAIN") and time.monotonic() - began < down_s + 1
+    shared = deployment.proxy.connect()
+    shared.send("GET", SOURCE)
+    time.sleep(0.5)  # so that the next read is no part of a pipeline
+    shared.send("GET", "{%s}:other" % SOURCE)
+    began = time.monotonic()
+    assert read_or_error(shared).startswith("TRYAGAIN") and shared.read() is None and time.monotonic() - began < 3
 
 
 def test_a_forced_removal_of_the_coordinator_releases_its_locks(sandbox):

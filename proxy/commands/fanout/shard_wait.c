@@ -63,7 +63,8 @@ static void resend(struct thread *t, struct retry *retry) {
     }
     uint16_t shard = t->closing ? TOPOLOGY_NONE : topology_shard_named(s->map, slice_of(w->shard));
     struct upstream *u = shard == TOPOLOGY_NONE ? NULL : servers_upstream(s, shard);
-    bool goes_on = u && outage_judge(t, r->whole, buf_slice(&w->text), u, &r->moved_us) != OUTAGE_FAILS;
+    struct outage_case k = {.whole = r->whole, buf_slice(&w->text), u, &r->moved_us};
+    bool goes_on = u && outage_judge(t, &k) != OUTAGE_FAILS;
     struct client *c = goes_on ? r->whole->client : NULL;
     struct backend *b = c == NULL ? NULL
                         : w->is_private
@@ -102,12 +103,13 @@ static void on_recovered(struct thread *t, struct request *part, bool may_resend
     destroy(w);
 }
 
-static bool take(struct backend *b, struct request *part, bool may_have_run) {
-    if (only_asks(part, *b->upstream->traffic->map)) may_have_run = false;
-    if (b->upstream->thread->closing || (may_have_run && !recovery_is_possible(b, part))) return false;
+bool shard_wait_lost(struct backend *b, struct request *part) {
+    struct outage_case k = {b, part, .is_repeatable = only_asks(part, *b->upstream->traffic->map)};
+    enum outage_verdict verdict = outage_judge(b->upstream->thread, &k);
+    if (verdict == OUTAGE_FAILS) return false;
     struct shard_wait *w = create(b->upstream, part, backend_is_private(b), b->credentials);
     backend_read_back(b, part, &w->text);
-    if (may_have_run) {
+    if (verdict == OUTAGE_INQUIRES) {
         recovery_begin(b, &(struct recovery){part, part->whole, buf_slice(&w->text), 0, on_recovered, w});
         return true;
     }
@@ -117,10 +119,7 @@ static bool take(struct backend *b, struct request *part, bool may_have_run) {
 }
 
 bool shard_wait_refused(struct backend *b, struct request *part) {
-    if (request_has_error(part, ERROR_UNCONFIRMED)) return take(b, part, true);
-    return backend_refused_as_replica(b, part) && take(b, part, false);
-}
-
-bool shard_wait_lost(struct backend *b, struct request *part) {
-    return take(b, part, part->name || part->text_at < b->out.given);
+    outage_excuse_hold(b->upstream->thread, part, &part->moved_us);
+    return (request_has_error(part, ERROR_UNCONFIRMED) || backend_refused_as_replica(b, part)) &&
+           shard_wait_lost(b, part);
 }

@@ -298,7 +298,8 @@ static void hide_passwords(const struct proxy_options *conf, struct buf *reply) 
     *reply = shown;
 }
 
-/* The config context's pairs, then those of the servers whose names the proxy does not own. */
+/* The config context's pairs, then those of the servers whose names the proxy does not own. An empty
+ * reply would say that there is no such option, which only a server can know. */
 static void merge_pairs(const struct job *job, struct buf *out) {
     const struct buf *parts[] = {&job->reply, &job->map, &job->shards};
     struct buf body = {0};
@@ -317,8 +318,11 @@ static void merge_pairs(const struct job *job, struct buf *out) {
             pairs++;
         }
     }
-    buf_printf(out, job->proto == 3 ? "%%%llu\r\n" : "*%llu\r\n",
-               (unsigned long long)(job->proto == 3 ? pairs : pairs * 2));
+    if (pairs == 0 && error_kind_of(buf_slice(&job->shards)) & (ERROR_KIND_NO_PRIMARY | ERROR_KIND_IN_DOUBT))
+        buf_append_slice(out, buf_slice(&job->shards));
+    else
+        buf_printf(out, job->proto == 3 ? "%%%llu\r\n" : "*%llu\r\n",
+                   (unsigned long long)(job->proto == 3 ? pairs : pairs * 2));
     buf_append_slice(out, buf_slice(&body));
     buf_deinit(&body);
 }
@@ -392,7 +396,7 @@ static void to_config_ctx(struct thread *t, struct job *job) {
 
 /* --- both sides --- */
 
-/* The shards have answered. Of GET one answer is enough, and none is no harm; the others want all of them. */
+/* The shards have answered. For GET one answer is enough, or else an error; the others want all of them. */
 static bool shards_answered(struct gather *g) {
     struct job *job = g->owner;
     job->whole = g->whole;
@@ -411,6 +415,7 @@ static bool shards_answered(struct gather *g) {
         job_free(job);
         return true;
     }
+    if (refused && refused == g->part_count) buf_append_slice(&job->shards, buf_slice(&g->parts[0].reply));
     if (g->clients->thread->closing) {
         job_free(job);
         return true;

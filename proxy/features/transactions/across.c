@@ -6,6 +6,7 @@
  * client's tracking connections: from then on the key's owner reports every change. */
 #include "proxy/features/transactions/across.h"
 #include "common/base/mem.h"
+#include "common/base/split.h"
 #include "common/commands/across.h"
 #include "common/commands/feature_level.h"
 #include "common/commands/key_search.h"
@@ -61,6 +62,8 @@ struct across {
     struct slot_list slots; /* of its keys; empty while colocation is off */
     bool is_apart;          /* those slots are on several shards */
     struct upstream *down;  /* see down_shard */
+    struct buf
+        unreached; /* the name of a shard that its coordinator has missed, perhaps for an undeclared key */
 };
 
 /* --- the keys of a request --- */
@@ -203,6 +206,7 @@ static void finish(struct across *a, struct buf *reply) {
     buf_deinit(&a->text);
     request_free(a->clients->thread, a->named);
     buf_deinit(&a->lengths);
+    buf_deinit(&a->unreached);
     buf_deinit(&a->error);
     mem_free_sized(a, sizeof(*a));
 }
@@ -220,8 +224,13 @@ static void check_shard(void *across, const struct command_spec *spec, struct sl
 
 /* A primary of its keys that is unavailable, a lost one if there is any; or NULL. */
 static struct upstream *down_shard(struct across *a) {
+    struct servers *s = a->clients->servers;
     a->down = NULL;
-    if (client_of(a) && servers_unavailable(a->clients->servers)) each_key(a, check_shard);
+    if (client_of(a) == NULL || servers_unavailable(s) == NULL) return NULL;
+    uint16_t shard = topology_shard_named(s->map, buf_slice(&a->unreached));
+    if (shard != TOPOLOGY_NONE && upstream_is_unavailable(servers_upstream(s, shard)))
+        a->down = servers_upstream(s, shard);
+    each_key(a, check_shard);
     return a->down;
 }
 
@@ -242,10 +251,13 @@ static void on_retry_due(struct thread *t, struct retry *retry) {
     struct across *a = LIST_OWNER(retry, struct across, retry);
     struct client *c = client_of(a);
     int64_t since_us = a->begun_us + a->extra_us;
-    if (down_shard(a) == NULL) since_us = servers_wait_start_us(a->clients->servers, since_us);
-    if (exec_errors_has(&a->error, ERROR_LOCKED)) outage_note(c);
-    if (c == NULL || !across_is_possible(c) ||
-        outage_judge(t, a->request.whole, buf_slice(&a->text), a->down, &since_us) == OUTAGE_FAILS) {
+    struct outage_case k = {.whole = a->request.whole, buf_slice(&a->text), down_shard(a), &since_us};
+    k.needs_others = k.shard == NULL;
+    if (exec_errors_has(&a->error, ERROR_LOCKED)) {
+        outage_note(c);
+        k.cause = OUTAGE_LOCKED;
+    }
+    if (c == NULL || !across_is_possible(c) || outage_judge(t, &k) == OUTAGE_FAILS) {
         finish(a, &a->error);
         return;
     }
@@ -297,7 +309,8 @@ static void retry_because_moved(struct across *a) {
 /* The request is too large to cross shards, so it waits until one shard has all its keys. */
 static void await_colocation(struct thread *t, struct retry *retry) {
     struct across *a = LIST_OWNER(retry, struct across, retry);
-    bool gives_up = retry_is_over(t, a->begun_us) || client_of(a) == NULL;
+    struct outage_case k = {.whole = a->request.whole, .since_us = &a->begun_us, .cause = OUTAGE_REDIRECTED};
+    bool gives_up = client_of(a) == NULL || outage_judge(t, &k) == OUTAGE_FAILS;
     switch (gives_up ? CROSSINGS_APART : crossings_await(a->clients->servers, &a->slots)) {
     case CROSSINGS_TOGETHER: retry_later(a); break;
     case CROSSINGS_PENDING: retry_after(t, retry, a->tries++, await_colocation); break;
@@ -346,10 +359,20 @@ static void explain_unknown_command(const struct across *a, struct buf *reply) {
                a->backend->upstream->shard);
 }
 
+/* The wording is that of server/coordination/transaction/links.c. */
+static void note_unreached(struct across *a, const struct buf *reply) {
+    if (!exec_errors_has(reply, ERROR_CLUSTERDOWN)) return;
+    struct slice rest = error_cause((struct slice){reply->ptr + 1, reply->len - 1});
+    if (!slice_take_prefix(&rest, "CLUSTERDOWN Shard ")) return;
+    buf_clear(&a->unreached);
+    buf_append_slice(&a->unreached, slice_take_until(&rest, ' '));
+}
+
 static void on_reply(struct request *r) {
     struct across *a = r->owner;
     exec_errors_name_cause(&r->reply, &a->error);
     explain_unknown_command(a, &r->reply);
+    note_unreached(a, &r->reply);
     struct backend *b = a->backend;
     a->backend = NULL;
     if (a->has_inquired) request_copy_name(a->named, r);
@@ -365,6 +388,7 @@ static void on_reply(struct request *r) {
                a->clients->thread->closing) {
         finish(a, &r->reply);
     } else if (exec_errors_has(&r->reply, ERROR_SEVERAL_SHARDS) || exec_errors_has(&r->reply, ERROR_MOVED)) {
+        outage_excuse_hold(a->clients->thread, r, &a->begun_us);
         retry_because_moved(a);
     } else if (!a->has_home_slot && confinement_parse_refusal(buf_slice(&r->reply), &a->home_slot)) {
         a->has_home_slot = true;
@@ -418,17 +442,13 @@ static void on_broken(struct backend *b) {
     ((struct across *)b->owner)->backend = NULL;
 }
 
-static bool part_lost(struct backend *b, struct request *r) {
+static bool inquires(struct backend *b, struct request *r) {
     struct across *a = r->owner;
     a->has_inquired = recovery_take_part(b, r, a->request.whole, a->named, buf_slice(&a->text));
     return a->has_inquired;
 }
 
-static bool part_refused(struct backend *b, struct request *r) {
-    return request_has_error(r, ERROR_UNCONFIRMED) && part_lost(b, r);
-}
-
-static const struct request_ops reply_ops = {.refused = part_refused, .lost = part_lost};
+static const struct request_ops reply_ops = {.refused = inquires, .lost = inquires};
 
 static struct request *part_new(struct across *a, void (*done)(struct request *r)) {
     struct request *r = request_new(a->clients->thread, NULL, done, a);

@@ -344,6 +344,12 @@ static bool may_wait(const struct transaction *t) {
     return !t->clients->thread->closing && redirect_may_wait(t->clients->servers, goes_to(t));
 }
 
+static enum outage_verdict judge(struct transaction *t) {
+    const struct upstream *owner = servers_owner(t->clients->servers, goes_to(t));
+    return outage_judge(t->clients->thread,
+                        &(struct outage_case){.whole = t->whole, buf_slice(&t->texts), owner, &t->begun_us});
+}
+
 static void exec_done(struct request *r);
 
 /* A recovered reply does not come from the address that a probe was trying. */
@@ -423,8 +429,7 @@ static void finish_as_busy(struct transaction *t, const struct upstream *u) {
 static void send_to_owner(struct transaction *t) {
     struct thread *thread = t->clients->thread;
     struct servers *s = t->clients->servers;
-    enum outage_verdict verdict =
-        outage_judge(thread, t->whole, buf_slice(&t->texts), servers_owner(s, goes_to(t)), &t->begun_us);
+    enum outage_verdict verdict = judge(t);
     if (verdict == OUTAGE_EXTENDS || verdict == OUTAGE_DEFERS)
         probe_end(t->clients, goes_to(t), t->retry.serial, false);
     if (verdict == OUTAGE_DEFERS) {
@@ -537,7 +542,8 @@ static void send_watched(struct thread *thread, void *transaction, struct slice 
 
 static void renew_watches(struct thread *thread, struct retry *retry) {
     struct transaction *t = LIST_OWNER(retry, struct transaction, retry);
-    if (t->whole->client == NULL || retry_is_over(thread, t->begun_us))
+    struct outage_case k = {.whole = t->whole, .since_us = &t->begun_us, .cause = OUTAGE_REDIRECTED};
+    if (t->whole->client == NULL || outage_judge(thread, &k) == OUTAGE_FAILS)
         finish_as_changed(t);
     else
         watches_send(t->watched, t->whole, send_watched, t);
@@ -587,19 +593,10 @@ static bool may_repeat(struct transaction *t, const struct request *exec) {
     }
     if (!request_has_error(exec, ERROR_MAY_HAVE_RUN) || t->writes || t->has_scripts || t->tries > 1)
         return false;
-    if (t->whole->client == NULL || t->whole->next) return false;
-    const struct thread *thread = t->clients->thread; /* a server that is only slow must not be called down */
-    if (thread->conf->set_timeout_ms && retry_is_over(thread, t->begun_us)) return false;
+    /* It is judged now, so that a server that is only slow is not called down. */
+    if (t->whole->client == NULL || t->whole->next || judge(t) == OUTAGE_FAILS) return false;
     detour_begin(t->whole);
     return true;
-}
-
-static void await_lock(struct transaction *t) {
-    probe_end(t->clients, goes_to(t), t->retry.serial, false);
-    if (t->whole->client->first == t->whole)
-        retry_after(t->clients->thread, &t->retry, UINT8_MAX, on_detour_turn);
-    else
-        detour_wait(t->whole, &t->retry, on_detour_turn);
 }
 
 /* A queued command, or EXEC itself, met a slot that is somewhere else: the server did nothing. */
@@ -607,13 +604,14 @@ static void exec_done(struct request *r) {
     struct transaction *t = r->owner;
     bool moved = t->moved && (request_has_error(r, ERROR_MOVED) || request_has_error(r, ERROR_ASK) ||
                               request_has_error(r, ERROR_EXECABORT));
+    if (moved) outage_excuse_hold(t->clients->thread, r, &t->begun_us);
     if (r->flags & REQUEST_FAILED && may_repeat(t, r)) {
         t->at[0] = '\0';
         moved = true;
     }
     if (doubts_null(t, buf_slice(&r->reply))) return;
     bool awaits_lock =
-        exec_errors_has(&r->reply, ERROR_LOCKED) && outage_waits_for_lock(t->whole, buf_slice(&t->texts));
+        exec_errors_has(&r->reply, ERROR_LOCKED) && outage_waits_for_lock(r, buf_slice(&t->texts));
     bool is_not_local = request_has_error(r, ERROR_NOTLOCAL);
     if (is_not_local && t->watches)
         t->clients->watched_scripts_cross_until_us = io_now_us(t->clients->thread->io) + CROSSING_US;
@@ -622,7 +620,8 @@ static void exec_done(struct request *r) {
         return;
     }
     if (awaits_lock) {
-        await_lock(t);
+        probe_end(t->clients, goes_to(t), t->retry.serial, false);
+        outage_await_lock(t->whole, &t->retry, on_detour_turn);
         return;
     }
     bool parted = (is_not_local || t->parted) && t->whole->client && across_is_possible(t->whole->client);
