@@ -236,8 +236,7 @@ void hot_cache_close(struct clients *clients) {
 
 static void switch_on(struct clients *clients) {
     clients->hot_cache_is_on = true;
-    LIST_FOR(at, next, &clients->all) { /* their writes in flight were not observed */
-        struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(struct client, c, &clients->all, all) { /* their writes in flight were not observed */
         if (!(c->flags & CLIENT_CLOSED) && (c->first || c->transaction))
             own_writes_add_any_key(&state_of(c)->writes);
     }

@@ -105,8 +105,7 @@ static void write_line(struct monitor *m, const struct client *c, const struct c
 }
 
 static void show_here(struct clients *clients, struct slice lines) {
-    LIST_FOR(at, next, &clients->all) {
-        struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(struct client, c, &clients->all, all) {
         if (c->flags & CLIENT_MONITORS) client_push(c, lines.ptr, lines.len);
     }
 }

@@ -61,8 +61,7 @@ static void each_of(struct upstream *u, struct client *c, void (*each)(struct ba
                     void *arg) {
     for (unsigned i = 0; i < u->replica_count; i++) /* it was a primary when the client came */
         each_of(u->replicas[i], c, each, arg);
-    LIST_FOR(at, next, &u->backends) {
-        struct backend *b = LIST_OWNER(at, struct backend, all);
+    LIST_EACH(struct backend, b, &u->backends, all) {
         if (b->holder == c) each(b, arg);
     }
 }

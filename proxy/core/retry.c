@@ -29,9 +29,7 @@ void retry_init(struct thread *t) {
 
 void retry_end(struct thread *t) {
     io_timer_cancel(t->io, &t->retry_timer);
-    while (!list_empty(&t->retries)) {
-        struct retry *retry = LIST_OWNER(t->retries.next, struct retry, link);
-        list_remove(&retry->link);
+    LIST_DRAIN(struct retry, retry, &t->retries, link) {
         retry->run(t, retry);
     }
 }

@@ -148,4 +148,16 @@ void crew_start(struct thread *t, struct crew_call *call, unsigned first, unsign
 /* Continues a call that `visit` suspended on `t`. */
 void crew_go_on(struct thread *t, struct crew_call *call);
 
+/* --- lists of waiting work --- */
+
+static inline void *list_take_first(struct link *head, size_t offset) {
+    struct link *first = head->next;
+    if (first == head) return NULL;
+    list_remove(first);
+    return (char *)first - offset;
+}
+/* Takes the owners off the list until it is empty. The loop's body may add and remove any. */
+#define LIST_DRAIN(type, it, head, member)                                                                   \
+    for (type *it; (it = list_take_first(head, offsetof(type, member))) != NULL;)
+
 #endif

@@ -105,17 +105,15 @@ void detour_go_on(struct client *c) {
         whole->flags |= REQUEST_RUNS_ALONE;
         break;
     }
-    while (!list_empty(&due)) { /* apart from the walk above, because a failure changes the queue */
-        struct retry *wait = wait_at(due.next);
-        list_remove(&wait->link);
+    /* This is apart from the walk above, because a failure changes the queue. */
+    LIST_DRAIN(struct retry, wait, &due, link) {
         wait->run(c->thread, wait);
     }
 }
 
 void detour_leave(struct client *c) {
-    while (c->flags & CLIENT_DETOURS && !list_empty(&c->detoured)) {
-        struct retry *wait = wait_at(c->detoured.next);
-        list_remove(&wait->link);
+    if (!(c->flags & CLIENT_DETOURS)) return;
+    LIST_DRAIN(struct retry, wait, &c->detoured, link) {
         retry_after(c->thread, wait, 0, wait->run);
     }
 }

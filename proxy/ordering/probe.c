@@ -81,9 +81,8 @@ void probe_wait(struct clients *c, uint32_t place, struct retry *wait,
 
 static void resume_waiting(struct clients *c, uint32_t place) {
     struct probe *probe = map_remove(c->probes, key_of(c, &place));
-    while (probe && !list_empty(&probe->waiting)) {
-        struct retry *next = LIST_OWNER(probe->waiting.next, struct retry, link);
-        list_remove(&next->link);
+    if (probe == NULL) return;
+    LIST_DRAIN(struct retry, next, &probe->waiting, link) {
         next->run(c->thread, next);
     }
     mem_free(probe);

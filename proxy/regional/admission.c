@@ -77,11 +77,10 @@ static void outdate(struct regional_table *table, const struct passed_key *p) {
 }
 
 static void end_passed(struct client *c, uint64_t answered_serial) {
-    LIST_FOR(at, next, &c->regional->passed) {
-        struct passed_key *p = LIST_OWNER(at, struct passed_key, link);
+    LIST_EACH(struct passed_key, p, &c->regional->passed, link) {
         if (p->after_serial >= answered_serial) return;
         if (p->is_written) outdate(c->clients->regional->table, p);
-        list_remove(at);
+        list_remove(&p->link);
         mem_free(p);
     }
 }

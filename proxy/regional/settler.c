@@ -90,8 +90,7 @@ static struct channel *channel_named(struct settler *s, uint16_t shard, int db) 
 /* A key without an owner stays due. */
 static void route_keys(struct settler *s, struct link *keys) {
     const struct router *router = &s->clients->servers->router;
-    LIST_FOR(at, next, keys) {
-        struct regional_key *key = LIST_OWNER(at, struct regional_key, queue);
+    LIST_EACH(struct regional_key, key, keys, queue) {
         uint16_t shard = router_owner(router, router_key_place(router, key->db, regional_name(key)));
         if (shard == TOPOLOGY_NONE) continue;
         const int numbers[] = {shard, key->db};
@@ -99,8 +98,8 @@ static void route_keys(struct settler *s, struct link *keys) {
         struct channel *ch = map_get(&s->by_number, id);
         if (ch == NULL) map_put(&s->by_number, id, ch = channel_named(s, shard, key->db));
         key->urgency = REGIONAL_ROUTED;
-        list_remove(at);
-        list_append(&ch->queue, at);
+        list_remove(&key->queue);
+        list_append(&ch->queue, &key->queue);
     }
 }
 

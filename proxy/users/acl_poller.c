@@ -62,9 +62,7 @@ static struct thread *thread_of(const struct acl_poller *c) {
 /* --- the end of a round --- */
 
 static void answer_all(struct acl_poller *c) {
-    while (!list_empty(&c->in_round)) {
-        struct acl_poller_wait *w = LIST_OWNER(c->in_round.next, struct acl_poller_wait, link);
-        list_remove(&w->link);
+    LIST_DRAIN(struct acl_poller_wait, w, &c->in_round, link) {
         crew_go_on(thread_of(c), &w->call);
     }
 }
@@ -323,10 +321,8 @@ static void ask(struct acl_poller *c, uint16_t shard) {
 }
 
 static void begin(struct acl_poller *c) {
-    while (!list_empty(&c->queued)) {
-        struct link *at = c->queued.next;
-        list_remove(at);
-        list_append(&c->in_round, at);
+    LIST_DRAIN(struct acl_poller_wait, w, &c->queued, link) {
+        list_append(&c->in_round, &w->link);
     }
     grow(c);
     forget_removed_shards(c);
@@ -404,9 +400,7 @@ void acl_poller_create(struct clients *clients) {
 }
 
 static void end(struct link *waiting) {
-    while (!list_empty(waiting)) {
-        struct acl_poller_wait *w = LIST_OWNER(waiting->next, struct acl_poller_wait, link);
-        list_remove(&w->link);
+    LIST_DRAIN(struct acl_poller_wait, w, waiting, link) {
         w->known(w);
     }
 }

@@ -201,8 +201,7 @@ static void answer_ok(struct crew_call *call) {
 static bool list_visit(void *member, struct crew_call *call) {
     struct clients *clients = member;
     struct ask *ask = ask_of(call);
-    LIST_FOR(at, next, &clients->all) {
-        const struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(const struct client, c, &clients->all, all) {
         if (c->flags & CLIENT_CLOSED || !matches(c, &ask->filter)) continue;
         client_command_describe(c, &ask->text);
         waits_describe(c, &ask->text);
@@ -224,8 +223,7 @@ static void list_done(struct crew_call *call) {
 static bool kill_visit(void *member, struct crew_call *call) {
     struct clients *clients = member;
     struct ask *ask = ask_of(call);
-    LIST_FOR(at, next, &clients->all) {
-        struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(struct client, c, &clients->all, all) {
         if (c->flags & (CLIENT_CLOSED | CLIENT_CLOSE_WHEN_SENT) || !matches(c, &ask->filter)) continue;
         client_close(c, c->id == ask->caller);
         ask->count++;
@@ -345,8 +343,7 @@ static void unblock_on(struct backend *own, void *arg) {
 static bool unblock_visit(void *member, struct crew_call *call) {
     struct clients *clients = member;
     struct ask *ask = ask_of(call);
-    LIST_FOR(at, next, &clients->all) {
-        struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(struct client, c, &clients->all, all) {
         if (c->id != ask->id || !client_blocks(c)) continue;
         if (c->waiter) {
             waiters_unblock(c, ask->with_error);

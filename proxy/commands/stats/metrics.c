@@ -72,8 +72,7 @@ static void add_calls_in_flight(const struct clients *clients, struct call_stats
 }
 
 static void add_clients(const struct clients *clients, struct metrics_totals *t) {
-    LIST_FOR(at, next, &clients->all) {
-        const struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(const struct client, c, &clients->all, all) {
         t->clients++;
         t->blocked += client_blocks(c) || client_is_paused(c);
         waits_count(c, t->waits);

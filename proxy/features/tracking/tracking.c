@@ -474,8 +474,7 @@ static void map_changed(struct map_listener *l, const struct topology *old, cons
     else
         forget_slots(t, &set);
     bool prefixes_follow = prefixes_follow_moves(t);
-    LIST_FOR(at, next, &t->trackers) { /* clients whose keys are not in the table */
-        struct tracker *tracker = LIST_OWNER(at, struct tracker, all);
+    LIST_EACH(struct tracker, tracker, &t->trackers, all) { /* clients whose keys are not in the table */
         if (tracker->conns ? tracking_conns_follow_moves(tracker->conns) : prefixes_follow) continue;
         if (tracker->mode.broadcast)
             tracking_send(tracker, NULL, 0, false);

@@ -266,9 +266,7 @@ void tracking_told(struct client *c, const struct request *r) {
 
 void redirected_send(struct tracking *t) {
     if (likely(list_empty(&t->redirected))) return;
-    while (!list_empty(&t->redirected)) {
-        struct delivery *p = LIST_OWNER(t->redirected.next, struct delivery, link);
-        list_remove(&p->link);
+    LIST_DRAIN(struct delivery, p, &t->redirected, link) {
         t->has_sent |= p->barrier != NULL; /* its client may go on */
         if (p->is_remote && !t->thread->closing)
             mail(p);

@@ -70,9 +70,7 @@ static void invalidated(struct tracking_conns *tc, struct slice names, bool all)
     }
     while (resp_token_next(&at, end, &token))
         match_key(b, token.text);
-    while (!list_empty(&b->due)) {
-        struct prefix *p = LIST_OWNER(b->due.next, struct prefix, due);
-        list_remove(&p->due);
+    LIST_DRAIN(struct prefix, p, &b->due, due) {
         for (size_t i = 0; i < p->count; i++)
             tracking_send(p->trackers[i], p->keys, p->key_count, false);
         p->key_count = 0;

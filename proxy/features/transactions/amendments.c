@@ -53,7 +53,6 @@ void amendments_add(struct amendments **a, unsigned index, enum exec_phase phase
                               .argc = words->argc,
                               .spec = words->spec,
                               .phase = phase};
-    list_init(&one->link);
     list_append(&(*a)->all, &one->link);
     (*a)->inserted += phase != EXEC_INSIDE;
 }

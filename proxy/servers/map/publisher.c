@@ -29,9 +29,7 @@ static bool take(void *member, struct crew_call *call) {
 }
 
 static void answer(struct thread *t, struct link *proposals) {
-    while (!list_empty(proposals)) {
-        struct proposal *p = LIST_OWNER(proposals->next, struct proposal, link);
-        list_remove(&p->link);
+    LIST_DRAIN(struct proposal, p, proposals, link) {
         crew_go_on(t, &p->call);
     }
 }
@@ -54,9 +52,7 @@ static void publish(struct publisher *p) {
     must(!p->round_running && list_empty(&p->in_round));
     struct topology *next = topology_copy(p->map);
     bool changed = false;
-    while (!list_empty(&p->queued)) {
-        struct proposal *proposal = LIST_OWNER(p->queued.next, struct proposal, link);
-        list_remove(&proposal->link);
+    LIST_DRAIN(struct proposal, proposal, &p->queued, link) {
         list_append(&p->in_round, &proposal->link);
         changed |= proposal->apply(proposal, &next);
     }
@@ -121,9 +117,7 @@ struct publisher *publisher_create(struct servers *s) {
 }
 
 static void end(struct link *proposals) {
-    while (!list_empty(proposals)) {
-        struct proposal *p = LIST_OWNER(proposals->next, struct proposal, link);
-        list_remove(&p->link);
+    LIST_DRAIN(struct proposal, p, proposals, link) {
         p->known(p);
     }
 }
