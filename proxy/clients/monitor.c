@@ -62,12 +62,9 @@ static bool note_count(void *member, struct crew_call *call) {
 static void tell(struct monitor *m) {
     struct thread *t = m->clients->thread;
     struct notice *n = mem_zalloc(sizeof(*n));
-    n->call.to = CREW_CLIENTS;
-    n->call.visit = note_count;
-    n->call.done = notice_done;
     n->thread = t->index;
     n->count = m->own;
-    crew_start(t, &n->call, 0, t->crew->count);
+    crew_visit_all(t, &n->call, CREW_CLIENTS, note_count, notice_done);
 }
 
 void monitor_join(struct client *c) {
@@ -134,11 +131,8 @@ void monitor_flush(struct monitor *m) {
     for (unsigned i = 0; i < t->crew->count; i++) {
         if (i == t->index || m->by_thread[i] == 0) continue;
         struct notice *n = mem_zalloc(sizeof(*n));
-        n->call.to = CREW_CLIENTS;
-        n->call.visit = show_there;
-        n->call.done = notice_done;
         buf_append_slice(&n->lines, buf_slice(&m->lines));
-        crew_start(t, &n->call, i, 1);
+        crew_visit(t, i, &n->call, CREW_CLIENTS, show_there, notice_done);
     }
     buf_clear(&m->lines);
 }

@@ -1,5 +1,6 @@
 /* An inbox is a stack of calls that others push to by compare-and-swap; its thread takes all of it at once
  * and turns it round, so that calls come in the order in which they were sent. */
+#include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "proxy/core/thread.h"
 #include "proxy/core/watermarks.h"
@@ -72,6 +73,22 @@ void crew_start(struct thread *t, struct crew_call *call, unsigned first, unsign
     call->at = first;
     call->end = first + count;
     run(t, call);
+}
+
+static void free_call(struct crew_call *call) {
+    mem_free(call);
+}
+
+void crew_visit_all(struct thread *t, struct crew_call *call, enum crew_member to, crew_visitor *visit,
+                    void (*done)(struct crew_call *call)) {
+    *call = (struct crew_call){.to = to, .visit = visit, .done = done ? done : free_call};
+    crew_start(t, call, 0, t->crew->count);
+}
+
+void crew_visit(struct thread *t, unsigned thread, struct crew_call *call, enum crew_member to,
+                crew_visitor *visit, void (*done)(struct crew_call *call)) {
+    *call = (struct crew_call){.to = to, .visit = visit, .done = done ? done : free_call};
+    crew_start(t, call, thread, 1);
 }
 
 void crew_go_on(struct thread *t, struct crew_call *call) {

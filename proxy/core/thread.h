@@ -53,6 +53,9 @@ struct crew {
 /* The modules that a call can visit. Each thread has one of each. */
 enum crew_member { CREW_SERVERS, CREW_CLIENTS, CREW_COMMANDS, CREW_MEMBERS };
 
+struct crew_call;
+typedef bool crew_visitor(void *member, struct crew_call *call);
+
 struct crew_call {
     struct crew_call *next; /* in an inbox */
     struct thread *origin;  /* runs `done` */
@@ -60,7 +63,7 @@ struct crew_call {
     enum crew_member to;
     /* Runs on each thread, with the struct that the module registered there. Returns false to suspend the
      * call until crew_go_on is called on that thread. */
-    bool (*visit)(void *member, struct crew_call *call);
+    crew_visitor *visit;
     /* Runs at the end and frees the call. At shutdown it may run before all threads were visited. */
     void (*done)(struct crew_call *call);
 };
@@ -145,6 +148,11 @@ void crew_end(struct crew *crew);
 /* Sends the call through `count` threads, starting at `first`. `to`, `visit` and `done` must be set.
  * `done` may run before this returns. */
 void crew_start(struct thread *t, struct crew_call *call, unsigned first, unsigned count);
+/* The same for all threads, and for one. Without `done`, the call is freed, and must begin its allocation. */
+void crew_visit_all(struct thread *t, struct crew_call *call, enum crew_member to, crew_visitor *visit,
+                    void (*done)(struct crew_call *call));
+void crew_visit(struct thread *t, unsigned thread, struct crew_call *call, enum crew_member to,
+                crew_visitor *visit, void (*done)(struct crew_call *call));
 /* Continues a call that `visit` suspended on `t`. */
 void crew_go_on(struct thread *t, struct crew_call *call);
 

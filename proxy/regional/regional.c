@@ -43,17 +43,6 @@ bool regional_is_recent(const struct regional *r, const struct operation_target 
 
 /* --- calls between threads --- */
 
-static void free_call(struct crew_call *call) {
-    mem_free(call);
-}
-
-static void call_thread(struct thread *t, unsigned thread,
-                        bool (*visit)(void *clients, struct crew_call *call)) {
-    struct crew_call *call = mem_alloc(sizeof(*call));
-    *call = (struct crew_call){.to = CREW_CLIENTS, .visit = visit, .done = free_call};
-    crew_start(t, call, thread, 1);
-}
-
 static bool hurry_settler(void *clients, struct crew_call *call) {
     const struct regional *r = ((struct clients *)clients)->regional;
     if (r) settler_schedule(r->settler);
@@ -65,7 +54,9 @@ void regional_unlock(struct regional *r) {
     bool hurries = !table->is_hurried && (table->hurries_all || !list_empty(&table->urgent));
     table->is_hurried |= hurries;
     io_lock_release(&table->lock);
-    if (hurries) call_thread(r->clients->thread, 0, hurry_settler);
+    if (hurries)
+        crew_visit(r->clients->thread, 0, mem_alloc(sizeof(struct crew_call)), CREW_CLIENTS, hurry_settler,
+                   NULL);
 }
 
 /* --- waiting clients --- */
@@ -115,7 +106,7 @@ static bool wake_clients(void *clients, struct crew_call *call) {
 }
 
 static void wake_thread(struct thread *t, unsigned thread) {
-    call_thread(t, thread, wake_clients);
+    crew_visit(t, thread, mem_alloc(sizeof(struct crew_call)), CREW_CLIENTS, wake_clients, NULL);
 }
 
 /* --- lifecycle --- */

@@ -95,11 +95,8 @@ static void publish(struct acl_poller *c) {
     struct publication *t = mem_zalloc(sizeof(*t));
     t->acl_poller = c;
     t->user_table = user_table_hold(c->user_table);
-    t->call.to = CREW_CLIENTS;
-    t->call.visit = take;
-    t->call.done = taken;
     c->publishing = true;
-    crew_start(thread_of(c), &t->call, 0, thread_of(c)->crew->count);
+    crew_visit_all(thread_of(c), &t->call, CREW_CLIENTS, take, taken);
 }
 
 static void make_user_table(struct acl_poller *c) {
@@ -382,10 +379,7 @@ static void done(struct crew_call *call) {
 
 void acl_poller_refresh(struct clients *clients, struct acl_poller_wait *w) {
     list_init(&w->link);
-    w->call.to = CREW_CLIENTS;
-    w->call.visit = visit;
-    w->call.done = done;
-    crew_start(clients->thread, &w->call, 0, 1);
+    crew_visit(clients->thread, 0, &w->call, CREW_CLIENTS, visit, done);
 }
 
 /* --- lifecycle --- */

@@ -92,19 +92,7 @@ void copies_describe(struct footprint *f, struct client *c, const struct command
         f->overlaps |= place_bits(c, spec, argv, argc);
 }
 
-static void free_call(struct crew_call *call) {
-    mem_free(call);
-}
-
-static void visit_threads(struct thread *t, unsigned count,
-                          bool (*visit)(void *member, struct crew_call *call)) {
-    struct crew_call *call = mem_alloc(sizeof(*call));
-    *call = (struct crew_call){.to = CREW_COMMANDS, .visit = visit, .done = free_call};
-    crew_start(t, call, 0, count);
-}
-
 static bool hurry_repair(void *member, struct crew_call *call) {
-    (void)call;
     const struct commands *commands = member;
     if (!commands->thread->closing) repair_hurry(commands->repair);
     return true;
@@ -119,14 +107,13 @@ static void unpause_fenced(struct commands *commands) {
 }
 
 static bool wake_thread(void *member, struct crew_call *call) {
-    (void)call;
     struct commands *commands = member;
     if (!commands->thread->closing) unpause_fenced(commands);
     return true;
 }
 
 void copies_wake(struct thread *t) {
-    visit_threads(t, t->crew->count, wake_thread);
+    crew_visit_all(t, mem_alloc(sizeof(struct crew_call)), CREW_COMMANDS, wake_thread, NULL);
 }
 
 static bool is_fenced(const struct client *c, const struct command_spec *spec, const struct slice *argv,
@@ -142,7 +129,7 @@ enum client_wait copies_hold(struct client *c, const struct command_spec *spec, 
                              int argc) {
     if (copy_request_awaits_repair(c, spec, argv, argc)) {
         if (c->first) return WAIT_ORDER; /* its own writes would void the replay */
-        visit_threads(c->thread, 1, hurry_repair);
+        crew_visit(c->thread, 0, mem_alloc(sizeof(struct crew_call)), CREW_COMMANDS, hurry_repair, NULL);
     } else if (!is_fenced(c, spec, argv, argc)) {
         return WAIT_NONE;
     }

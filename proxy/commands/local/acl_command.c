@@ -179,8 +179,5 @@ void acl_command_log(struct local_call *call) {
     acl_log_init(&l->all);
     l->count = count > 0 ? (size_t)count : 0;
     l->resets = resets;
-    l->call.to = CREW_CLIENTS;
-    l->call.visit = visit;
-    l->call.done = done;
-    crew_start(call->client->thread, &l->call, 0, call->client->thread->crew->count);
+    crew_visit_all(call->client->thread, &l->call, CREW_CLIENTS, visit, done);
 }

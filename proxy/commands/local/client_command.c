@@ -165,17 +165,6 @@ static struct ask *ask_new(struct local_call *call) {
     return ask;
 }
 
-/* Sends it to `count` threads; `done` answers. */
-static void ask_crew(struct local_call *call, struct ask *ask, unsigned first, unsigned count,
-                     bool (*visit)(void *member, struct crew_call *call),
-                     void (*done)(struct crew_call *call)) {
-    ask->whole = deferred_create(call->client, call->spec);
-    ask->call.to = CREW_CLIENTS;
-    ask->call.visit = visit;
-    ask->call.done = done;
-    crew_start(call->client->thread, &ask->call, first, count);
-}
-
 static struct ask *ask_of(struct crew_call *call) {
     return LIST_OWNER(call, struct ask, call);
 }
@@ -237,10 +226,8 @@ static bool has_user(void *clients, struct slice name) {
 
 static void filter_all_threads(struct thread *t, struct ask *ask) {
     bool kills = ask->whole->spec->id == CMD_CLIENT_KILL;
-    ask->call.to = CREW_CLIENTS;
-    ask->call.visit = kills ? kill_visit : list_visit;
-    ask->call.done = kills ? answer_int : list_done;
-    crew_start(t, &ask->call, 0, t->crew->count);
+    crew_visit_all(t, &ask->call, CREW_CLIENTS, kills ? kill_visit : list_visit,
+                   kills ? answer_int : list_done);
 }
 
 /* The filter named a user that was unknown, and the user table has been refreshed since. */
@@ -314,7 +301,8 @@ void client_command_pause(struct local_call *call) {
     struct ask *ask = ask_new(call);
     ask->pause_us = timeout_ms * 1000;
     ask->all = !writes_only;
-    ask_crew(call, ask, 0, call->client->thread->crew->count, pause_visit, answer_ok);
+    ask->whole = deferred_create(call->client, call->spec);
+    crew_visit_all(call->client->thread, &ask->call, CREW_CLIENTS, pause_visit, answer_ok);
 }
 
 /* --- UNBLOCK --- */
@@ -367,6 +355,7 @@ void client_command_unblock(struct local_call *call) {
     struct ask *ask = ask_new(call);
     ask->id = (uint64_t)id;
     ask->with_error = with_error;
-    ask_crew(call, ask, (unsigned)(ask->id % call->client->thread->crew->count), 1, unblock_visit,
-             answer_int);
+    ask->whole = deferred_create(call->client, call->spec);
+    struct thread *t = call->client->thread;
+    crew_visit(t, (unsigned)(ask->id % t->crew->count), &ask->call, CREW_CLIENTS, unblock_visit, answer_int);
 }

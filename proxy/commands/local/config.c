@@ -387,11 +387,10 @@ static void done(struct crew_call *call) {
 }
 
 static void to_config_ctx(struct thread *t, struct job *job) {
-    job->call.to = CREW_COMMANDS;
-    job->call.visit = visit;
-    job->call.done = done;
-    crew_start(t, &job->call, 0,
-               job->id == CMD_CONFIG_SET || job->id == CMD_CONFIG_RESETSTAT ? t->crew->count : 1);
+    if (job->id == CMD_CONFIG_SET || job->id == CMD_CONFIG_RESETSTAT)
+        crew_visit_all(t, &job->call, CREW_COMMANDS, visit, done);
+    else
+        crew_visit(t, 0, &job->call, CREW_COMMANDS, visit, done);
 }
 
 /* --- both sides --- */
@@ -569,10 +568,7 @@ static void spread(struct commands *c, bool remaps) {
     struct reload *reload = mem_zalloc(sizeof(*reload));
     reload->fresh = proxy_settings_take(c->config_ctx->options);
     reload->remaps = remaps;
-    reload->call.to = CREW_COMMANDS;
-    reload->call.visit = reload_visit;
-    reload->call.done = reload_done;
-    crew_start(c->thread, &reload->call, 0, c->thread->crew->count);
+    crew_visit_all(c->thread, &reload->call, CREW_COMMANDS, reload_visit, reload_done);
 }
 
 /* Returns whether the file has changed. */

@@ -70,8 +70,7 @@ void restart_command(struct local_call *call) {
         struct job *job = mem_zalloc(sizeof(*job));
         job->request = request;
         job->check = restart_check_create();
-        job->call = (struct crew_call){.to = CREW_COMMANDS, .visit = add_changes, .done = start_check};
-        crew_start(t, &job->call, 0, 1);
+        crew_visit(t, 0, &job->call, CREW_COMMANDS, add_changes, start_check);
         return;
     }
     if (shutdown_halt_take_command(call->argv, call->argc, reply) == HALT_ACCEPTED) {

@@ -141,15 +141,12 @@ static void done(struct crew_call *call) {
 void metrics_collect(struct thread *thread, bool with_heat, void (*ready)(struct metrics_totals *t),
                      void *owner) {
     struct metrics_totals *t = mem_zalloc(sizeof(*t));
-    t->call.to = CREW_COMMANDS;
-    t->call.visit = visit;
-    t->call.done = done;
     t->ready = ready;
     t->owner = owner;
     t->commands = mem_zalloc(CMD_COUNT * sizeof(*t->commands));
     t->calls = call_stats_create();
     if (with_heat) t->heat = mem_zalloc(SLOTS_COUNT * sizeof(*t->heat));
-    crew_start(thread, &t->call, 0, thread->crew->count);
+    crew_visit_all(thread, &t->call, CREW_COMMANDS, visit, done);
 }
 
 void metrics_totals_free(struct metrics_totals **totals) {

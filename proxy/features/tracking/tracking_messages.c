@@ -220,10 +220,8 @@ static void arrived(struct crew_call *call) {
 }
 
 static void post(struct tracking *t, struct delivery *p) {
-    p->call.to = CREW_CLIENTS;
-    p->call.visit = visit;
-    p->call.done = arrived;
-    crew_start(t->thread, &p->call, (unsigned)(p->target % t->thread->crew->count), 1);
+    crew_visit(t->thread, (unsigned)(p->target % t->thread->crew->count), &p->call, CREW_CLIENTS, visit,
+               arrived);
 }
 
 static struct delivery *delivery_create(const struct tracker *t, uint64_t target) {

@@ -69,10 +69,7 @@ static void publish(struct publisher *p) {
     struct round *round = mem_zalloc(sizeof(*round));
     round->map = topology_hold(made);
     round->publisher = p;
-    round->call.to = CREW_SERVERS;
-    round->call.visit = take;
-    round->call.done = taken;
-    crew_start(p->servers->thread, &round->call, 0, p->servers->thread->crew->count);
+    crew_visit_all(p->servers->thread, &round->call, CREW_SERVERS, take, taken);
 }
 
 static void on_wake(struct io_waker *waker) {
@@ -96,10 +93,7 @@ static void done(struct crew_call *call) {
 
 void publisher_propose(struct servers *s, struct proposal *p) {
     list_init(&p->link);
-    p->call.to = CREW_SERVERS;
-    p->call.visit = visit;
-    p->call.done = done;
-    crew_start(s->thread, &p->call, 0, 1);
+    crew_visit(s->thread, 0, &p->call, CREW_SERVERS, visit, done);
 }
 
 /* --- lifecycle --- */

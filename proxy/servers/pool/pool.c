@@ -47,17 +47,9 @@ static bool apply_ejection(void *member, struct crew_call *call) {
     return true;
 }
 
-static void free_ejection(struct crew_call *call) {
-    struct ejection *ejection = LIST_OWNER(call, struct ejection, call);
-    mem_free_sized(ejection, sizeof(*ejection));
-}
-
 static void broadcast_ejection(const struct upstream *u, bool out) {
     struct thread *t = u->thread;
     struct ejection *ejection = mem_zalloc(sizeof(*ejection));
-    ejection->call.to = CREW_SERVERS;
-    ejection->call.visit = apply_ejection;
-    ejection->call.done = free_ejection;
     ejection->out = out;
     memcpy(ejection->at, u->at, sizeof(ejection->at));
     snprintf(ejection->why, sizeof(ejection->why), "%s", u->down_why[0] ? u->down_why : "it does not answer");
@@ -68,7 +60,7 @@ static void broadcast_ejection(const struct upstream *u, bool out) {
     else
         log_notice(t->log, "Server '%s' at %s %s", u->shard, u->at,
                    ejects ? "is taken into the pool again" : "is back");
-    crew_start(t, &ejection->call, 0, t->crew->count);
+    crew_visit_all(t, &ejection->call, CREW_SERVERS, apply_ejection, NULL);
 }
 
 /* True if an ejected server may be readmitted. Without health checks, clients' requests test it once the
