@@ -9,12 +9,10 @@
 #include "common/base/version.h"
 #include "common/metrics/prometheus.h"
 #include "proxy/commands/local/config.h"
-#include "proxy/commands/stats/across_stats.h"
 #include "proxy/commands/stats/balance.h"
-#include "proxy/commands/stats/cache_stats.h"
+#include "proxy/commands/stats/figures.h"
 #include "proxy/commands/stats/heat.h"
 #include "proxy/commands/stats/metrics.h"
-#include "proxy/commands/stats/reads_stats.h"
 #include "proxy/core/resources.h"
 #include "proxy/servers/health.h"
 #include <sys/resource.h>
@@ -207,9 +205,7 @@ static void collected(struct metrics_totals *t) {
         write_commands(t, &page);
         write_servers(t, &page);
         heat_write_metrics(c->servers, t, &page);
-        across_stats_write_metrics(t, c->thread->conf->metrics_key_names, &page);
-        cache_stats_write_metrics(t, &page);
-        reads_stats_write_metrics(t, &page);
+        figures_write_metrics(t, c->thread->conf->metrics_key_names, &page);
         if (c->servers->map->is_pool) write_pool(t, &page);
     }
     monitoring_send_metrics(&scrape->exporter->monitoring, scrape->request, &page);

@@ -86,14 +86,14 @@ struct thread_stats {
     uint64_t across, across_retries; /* requests across shards, and their repeated attempts (across.h) */
     uint64_t across_waits;           /* blocking commands across shards that had to wait (waiters.h) */
     uint64_t copies_missed;          /* writes that failed on a server with a copy */
-    uint64_t fresh_replica, fresh_primary, fresh_diverted, fresh_unplaced; /* commands/stats/reads_stats.c */
+    uint64_t fresh_replica, fresh_primary, fresh_diverted, fresh_unplaced; /* commands/stats/figures.c */
     uint64_t lagging_skipped, uses_sent, uses_dropped;
     uint64_t given_back; /* pops that were undone for disconnected clients (requeue.h) */
     uint64_t replies_recovered, writes_resent;     /* after inquiries (recovery.h) */
     uint64_t bytes_in, bytes_out;                  /* client traffic */
     uint64_t cache_hits, cache_fills, cache_joins; /* reads of hot keys (cache/hot_cache.h) */
     uint64_t cache_invalidations, cache_evictions, cache_flushes, cache_declined;
-    /* commands/stats/cache_stats.c says what these count. */
+    /* commands/stats/figures.c says what these count. */
     uint64_t regional_answers, regional_offline_answers, regional_waits, regional_passed, regional_no_room;
     uint64_t regional_batches, regional_retries, regional_expired, regional_lost;
     uint64_t denied_auth, denied_command, denied_key, denied_channel,

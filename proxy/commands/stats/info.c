@@ -17,12 +17,10 @@
 #include "proxy/clients/deferred.h"
 #include "proxy/commands/fanout/copies.h"
 #include "proxy/commands/fanout/gather.h"
-#include "proxy/commands/stats/across_stats.h"
 #include "proxy/commands/stats/balance.h"
-#include "proxy/commands/stats/cache_stats.h"
+#include "proxy/commands/stats/figures.h"
 #include "proxy/commands/stats/heat.h"
 #include "proxy/commands/stats/process_info.h"
-#include "proxy/commands/stats/reads_stats.h"
 #include "proxy/commands/stats/shard_info.h"
 #include "proxy/ordering/order.h"
 #include "proxy/servers/health.h"
@@ -149,14 +147,6 @@ static void write_modules(const struct page *p, struct buf *out) {
     builtin_modules_info(out);
 }
 
-static void write_across(const struct page *p, struct buf *out) {
-    across_stats_write_info(p->t, p->names_keys, out);
-}
-
-static void write_reads(const struct page *p, struct buf *out) {
-    reads_stats_write_info(p->t, out);
-}
-
 static void write_heat(const struct page *p, struct buf *out) {
     heat_write_info(p->of->servers, p->t, p->names_keys, out);
 }
@@ -168,7 +158,7 @@ static const struct section {
     const char *name, *title;
     bool usual; /* part of INFO without names */
     void (*write)(const struct page *p, struct buf *out);
-    /* Or one of these; neither: it is all the servers'. */
+    /* Or one of these; neither: it is all the servers', or in figures.c. */
     void (*of_process)(const struct thread *thread, const struct metrics_totals *t, struct buf *out);
     enum source source;
 } sections[] = {{"server", "Server", true, NULL, process_info_server, FROM_THREAD},
@@ -186,10 +176,10 @@ static const struct section {
                 {"cluster", "Cluster", true, write_cluster, NULL, FROM_THREAD},
                 {"keyspace", "Keyspace", true, NULL, NULL, FROM_SHARDS},
                 {"shards", "Shards", true, write_shards, NULL, FROM_CREW},
-                {"transactions", "Transactions", true, write_across, NULL, FROM_CREW},
-                {"hotcache", "Hotcache", true, NULL, cache_stats_write_info, FROM_CREW},
-                {"regional", "Regional", true, NULL, cache_stats_write_regional_info, FROM_CREW},
-                {"reads", "Reads", true, write_reads, NULL, FROM_CREW},
+                {"transactions", "Transactions", true, NULL, NULL, FROM_CREW},
+                {"hotcache", "Hotcache", true, NULL, NULL, FROM_CREW},
+                {"regional", "Regional", true, NULL, NULL, FROM_CREW},
+                {"reads", "Reads", true, NULL, NULL, FROM_CREW},
                 {"pool", "Pool", true, write_pool, NULL, FROM_CREW},
                 {"heat", "Heat", false, write_heat, NULL, FROM_CREW}};
 
@@ -260,6 +250,7 @@ static void finish(struct info_request *r, struct metrics_totals *totals) {
         if (text.len) buf_append_str(&text, "\r\n");
         buf_printf(&text, "# %s\r\n", sections[i].title);
         if (sections[i].source == FROM_SHARDS) shard_info_write(page.servers, sections[i].name, &text);
+        figures_write_info(sections[i].name, totals, r->names_keys, &text);
         if (sections[i].write) sections[i].write(&page, &text);
         if (sections[i].of_process) sections[i].of_process(page.thread, totals, &text);
     }
