@@ -262,6 +262,16 @@ void client_reply_end(struct client *c) {
     client_queue(c, r, r->reply.len);
 }
 
+void client_reply_ok(struct client *c) {
+    resp_ok(client_reply_begin(c));
+    client_reply_end(c);
+}
+
+void client_reply_error(struct client *c, const char *text) {
+    resp_error(client_reply_begin(c), text);
+    client_reply_end(c);
+}
+
 /* --- input --- */
 
 static void tail_free(struct client *c) {

@@ -279,6 +279,8 @@ void client_advance(struct client *c);
  * otherwise a buffer that client_reply_end queues behind the other requests. */
 struct resp_writer *client_reply_begin(struct client *c);
 void client_reply_end(struct client *c);
+void client_reply_ok(struct client *c);
+void client_reply_error(struct client *c, const char *text);
 
 /* Writes an out-of-band message. It is placed between two replies, never inside one. */
 void client_push(struct client *c, const char *bytes, size_t len);

@@ -88,17 +88,12 @@ static const struct footprint *footprint_if_queued(const struct way *way) {
     return way->awaits_writes ? &way->footprint : NULL;
 }
 
-static void reply_error(struct client *c, const char *text) {
-    resp_error(client_reply_begin(c), text);
-    client_reply_end(c);
-}
-
 /* --- forwarding --- */
 
 static void refuse_down(struct client *c, const struct upstream *u) {
     char text[UPSTREAM_REFUSAL_MAX];
     c->thread->stats.refused_down++;
-    reply_error(c, upstream_refusal(u, text));
+    client_reply_error(c, upstream_refusal(u, text));
 }
 
 static bool may_pipeline_span(const struct way *way);
@@ -208,7 +203,7 @@ static inline void send_to(const struct way *way, uint32_t place) {
 /* --- keys and their places --- */
 
 static void refuse_apart(struct client *c) {
-    reply_error(c, c->servers->router.kind->apart);
+    client_reply_error(c, c->servers->router.kind->apart);
 }
 
 static bool same_group(const struct way *way, uint32_t place, uint32_t other) {
@@ -290,7 +285,7 @@ static void split(const struct way *way, struct split_keys keys) {
     if (unlikely(odd)) { /* a server would complain about the slots first */
         char text[96];
         snprintf(text, sizeof(text), "ERR wrong number of arguments for '%s' command", way->spec->name);
-        reply_error(way->client, text);
+        client_reply_error(way->client, text);
     } else if (same) {
         send_to(way, places[0]);
     } else {
@@ -346,9 +341,9 @@ static bool route_debug(const struct way *way) {
                                           "htstats-key", "sdslen",       "mallctl-key"};
     struct buf room = {0};
     if (slice_is(way->argv[1], "populate")) {
-        reply_error(way->client,
-                    "ERR DEBUG POPULATE makes keys that are not where the proxy looks for them: ask "
-                    "the server itself");
+        client_reply_error(way->client,
+                           "ERR DEBUG POPULATE makes keys that are not where the proxy looks for them: ask "
+                           "the server itself");
         return true;
     }
     if (slice_is(way->argv[1], "digest")) {
@@ -430,12 +425,12 @@ static void refuse(const struct way *way) {
     }
     if (way->spec->parent == CMD_CLUSTER || id == CMD_ASKING || id == CMD_CLUSTERSCAN ||
         id == CMD_TRIMSLOTS) {
-        reply_error(way->client, "ERR This instance has cluster support disabled");
+        client_reply_error(way->client, "ERR This instance has cluster support disabled");
         return;
     }
     snprintf(text, sizeof(text), "ERR the proxy does not pass on '%s': ask the server itself",
              way->spec->name);
-    reply_error(way->client, text);
+    client_reply_error(way->client, text);
 }
 
 /* --- commands that own a connection --- */
@@ -464,8 +459,9 @@ static void route_blocking(const struct way *way) {
         if (across_is_possible(c) && way->spec->id != CMD_TS_READ)
             route_across(way, waiters_block);
         else
-            reply_error(c, "CROSSSLOT a command cannot block on another shard than that of the watched keys. "
-                           "Send UNWATCH first");
+            client_reply_error(
+                c, "CROSSSLOT a command cannot block on another shard than that of the watched keys. "
+                   "Send UNWATCH first");
         return;
     }
     struct backend *b = u ? private_take(c, u) : NULL;
@@ -508,8 +504,7 @@ static void route_private(const struct way *way) {
     case ROUTE_KIND_SUBSCRIPTION: subscriptions_run(way->client, way->spec, way->argv, way->argc); break;
     case ROUTE_KIND_MONITOR:
         monitor_join(way->client);
-        resp_ok(client_reply_begin(way->client));
-        client_reply_end(way->client);
+        client_reply_ok(way->client);
         break;
     default:
         if (needs_own(way))
@@ -543,7 +538,7 @@ static const struct command_spec *resolve(struct client *c, const struct slice *
         return spec;
     if (text.len == 0) buf_printf(&text, "ERR wrong number of arguments for '%s' command", spec->name);
     c->last_command = spec;
-    reply_error(c, buf_cstr(&text));
+    client_reply_error(c, buf_cstr(&text));
     buf_deinit(&text);
     return NULL;
 }
@@ -885,7 +880,7 @@ static const char *refusal(const struct way *way, char *room, size_t size) {
 static void refuse_now(const struct way *way, const char *error) {
     struct client *c = way->client;
     if (way->spec->id != CMD_EXEC) {
-        reply_error(c, error);
+        client_reply_error(c, error);
         return;
     }
     resp_errorf(client_reply_begin(c), "EXECABORT Transaction discarded because of: %s",

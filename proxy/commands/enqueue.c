@@ -100,12 +100,10 @@ static void run_for_connection(struct amendments *a, struct request *whole, cons
     const struct request *last = c->last;
     /* The user's rights may have changed since the command was queued. */
     const char *error = c->flags & CLIENT_RESTRICTED ? access_refusal(c, spec, argv, argc, true) : NULL;
-    if (error) {
-        resp_error(client_reply_begin(c), error);
-        client_reply_end(c);
-    } else {
+    if (error)
+        client_reply_error(c, error);
+    else
         (spec->route == ROUTE_LOCAL ? local_run : subscriptions_run)(c, spec, argv, argc);
-    }
     amendments_await_reply(a, last);
 }
 

@@ -14,7 +14,4 @@ struct local_call {
     struct resp_writer *reply; /* NULL: the handler queues its own reply */
 };
 
-/* Replies with an error. Works also for handlers whose `reply` is NULL. */
-void local_fail(struct local_call *call, const char *text);
-
 #endif

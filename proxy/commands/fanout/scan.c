@@ -266,8 +266,7 @@ void scan_run(struct client *c, const struct command_spec *spec, const struct sl
     struct servers *s = c->servers;
     uint64_t cursor;
     if (!cut_cursors_parse(c, argv[command_cursor_arg(spec)], &cursor)) {
-        resp_error(client_reply_begin(c), "ERR invalid cursor");
-        client_reply_end(c);
+        client_reply_error(c, "ERR invalid cursor");
         return;
     }
     if (goes_by_slot(s->map, cursor) && command_scans_by_slot(spec, argv, argc)) {

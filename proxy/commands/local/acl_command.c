@@ -166,12 +166,12 @@ void acl_command_log(struct local_call *call) {
     if (call->argc > 3) {
         struct buf text = {0};
         describe_wrong_use(&text, call->argv);
-        local_fail(call, buf_cstr(&text));
+        client_reply_error(call->client, buf_cstr(&text));
         buf_deinit(&text);
         return;
     }
     if (call->argc == 3 && !resets && !num_parse_int64(call->argv[2].ptr, call->argv[2].len, &count)) {
-        local_fail(call, "ERR value is not an integer or out of range");
+        client_reply_error(call->client, "ERR value is not an integer or out of range");
         return;
     }
     struct log_call *l = mem_zalloc(sizeof(*l));

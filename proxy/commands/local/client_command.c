@@ -128,8 +128,7 @@ void client_command_reply(struct local_call *call) {
         client_reply_end(c);
     } else if (mode == REPLY_MODE_ON) {
         c->flags &= ~(uint32_t)(CLIENT_MUTE | CLIENT_SKIPS | CLIENT_SKIPPING);
-        resp_ok(client_reply_begin(c));
-        client_reply_end(c);
+        client_reply_ok(c);
     } else if (!(c->flags & CLIENT_MUTE)) {
         c->flags |= mode == REPLY_MODE_OFF ? CLIENT_MUTE : CLIENT_SKIPS;
     }
@@ -290,11 +289,11 @@ void client_command_pause(struct local_call *call) {
         }
         if (!num_parse_int64(call->argv[2].ptr, call->argv[2].len, &timeout_ms) ||
             timeout_ms > INT64_MAX / 2000) {
-            local_fail(call, "ERR timeout is not an integer or out of range");
+            client_reply_error(call->client, "ERR timeout is not an integer or out of range");
             return;
         }
         if (timeout_ms < 0) {
-            local_fail(call, "ERR timeout is negative");
+            client_reply_error(call->client, "ERR timeout is negative");
             return;
         }
     }

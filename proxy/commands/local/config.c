@@ -465,8 +465,7 @@ static void run_set(struct client *c, const struct command_spec *spec, const str
     struct slice *own = mem_alloc(2 * (size_t)argc * sizeof(*own)), *foreign = own + argc;
     int own_count = 0, count = 0;
     if (argc % 2) {
-        resp_error(client_reply_begin(c), "ERR wrong number of arguments for 'config|set' command");
-        client_reply_end(c);
+        client_reply_error(c, "ERR wrong number of arguments for 'config|set' command");
         mem_free(own);
         return;
     }

@@ -48,19 +48,21 @@ void restart_command(struct local_call *call) {
     struct client *c = call->client;
     struct thread *t = c->thread;
     if (t->conf->server_password && access_is_anonymous(c)) {
-        local_fail(call,
-                   "NOPERM A client without a password may not restart the proxy. Log in as a user of the "
-                   "servers, or give the proxy a 'requirepass'");
+        client_reply_error(
+            call->client,
+            "NOPERM A client without a password may not restart the proxy. Log in as a user of the "
+            "servers, or give the proxy a 'requirepass'");
         return;
     }
     const char *refusal = internal_login_judge_shutdown(c, call->argv, call->argc);
     if (refusal) {
-        local_fail(call, refusal);
+        client_reply_error(call->client, refusal);
         return;
     }
     if (call->argc > 1 && slice_is(call->argv[1], "halt") && c->clients->access->is_retiring) {
-        local_fail(call,
-                   "ERR This process of the proxy takes no new clients. Connect again to halt its successor");
+        client_reply_error(
+            call->client,
+            "ERR This process of the proxy takes no new clients. Connect again to halt its successor");
         return;
     }
     struct request *request = deferred_create(c, call->spec);

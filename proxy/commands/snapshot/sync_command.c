@@ -60,14 +60,17 @@ static bool on_functions(struct gather *g) {
 void sync_command_run(struct local_call *call) {
     struct client *c = call->client;
     if (!c->sync.snapshot_only || !(c->sync.takes_mark || c->sync.functions_only))
-        local_fail(call, ERR_NO_REPLICAS);
+        client_reply_error(call->client, ERR_NO_REPLICAS);
     else if (c->sync.functions_only)
         gather_place_more(deferred_create(c, call->spec), 0,
                           (struct slice[]){SLICE("FUNCTION"), SLICE("DUMP")}, 2, on_functions, NULL);
     else if (!access_may_read_all_keys(c))
-        local_fail(call, "NOPERM a snapshot needs the right to read all keys (%R~*) in all databases");
+        client_reply_error(call->client,
+                           "NOPERM a snapshot needs the right to read all keys (%R~*) in all databases");
     else if (c->servers->map->is_pool)
-        local_fail(call, "ERR the servers of a hashing pool have no common snapshot: ask each server itself");
+        client_reply_error(
+            call->client,
+            "ERR the servers of a hashing pool have no common snapshot: ask each server itself");
     else
         download_start(deferred_create(c, call->spec));
 }

@@ -211,7 +211,7 @@ void heat_slot_stats(struct local_call *call) {
                         : slice_is(call->argv[2], "orderby")    ? parse_order(call, &q)
                                                                 : ERR_SYNTAX;
     if (error)
-        local_fail(call, error);
+        client_reply_error(call->client, error);
     else
         metrics_collect(call->client->thread, true, stats_ready, question_new(call, q));
     buf_deinit(&room);
@@ -240,11 +240,11 @@ static void keys_ready(struct metrics_totals *t) {
 void heat_hotkeys(struct local_call *call) {
     struct question q = {.limit = COUNT_DEFAULT};
     if (call->argc != 2 && (call->argc != 4 || !slice_is(call->argv[2], "count")))
-        local_fail(call, ERR_SYNTAX);
+        client_reply_error(call->client, ERR_SYNTAX);
     else if (call->argc == 4 && !read_number(call->argv[3], INT64_MIN, INT64_MAX, &q.limit))
-        local_fail(call, "ERR value is not an integer or out of range");
+        client_reply_error(call->client, "ERR value is not an integer or out of range");
     else if (q.limit < 1)
-        local_fail(call, "ERR COUNT should be greater than 0");
+        client_reply_error(call->client, "ERR COUNT should be greater than 0");
     else
         metrics_collect(call->client->thread, true, keys_ready, question_new(call, q));
 }

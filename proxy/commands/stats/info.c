@@ -329,7 +329,7 @@ static void info_of_shard(struct local_call *call) {
     const struct topology *map = call->client->servers->map;
     uint16_t shard = call->argc > 2 ? topology_shard_named(map, call->argv[2]) : TOPOLOGY_NONE;
     if (shard == TOPOLOGY_NONE) {
-        local_fail(call, "ERR INFO SHARD wants the name of a shard; INFO shards lists them");
+        client_reply_error(call->client, "ERR INFO SHARD wants the name of a shard; INFO shards lists them");
         return;
     }
     struct slice *words = mem_alloc((size_t)call->argc * sizeof(*words));

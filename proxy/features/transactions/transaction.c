@@ -137,16 +137,6 @@ void transaction_check_watch(struct client *c) {
     c->flags |= CLIENT_LOST;
 }
 
-static void reply_error(struct client *c, const char *text) {
-    resp_error(client_reply_begin(c), text);
-    client_reply_end(c);
-}
-
-static void reply_ok(struct client *c) {
-    resp_ok(client_reply_begin(c));
-    client_reply_end(c);
-}
-
 static struct places sum_of(const struct router *r, struct places all, struct places more) {
     all.spans |= more.spans;
     if (more.first >= 0) router_add_place(r, &all, (uint32_t)more.first);
@@ -175,7 +165,7 @@ static bool add_places(struct client *c, struct places *all, struct places more)
     const struct router *r = &c->servers->router;
     struct places sum = sum_of(r, *all, more);
     if (sum.first == PLACE_CROSS && !across_is_possible(c)) {
-        reply_error(c, r->kind->apart);
+        client_reply_error(c, r->kind->apart);
         return false;
     }
     *all = sum;
@@ -246,7 +236,7 @@ static bool accept_command(struct client *c, struct slice text) {
     struct transaction *t = c->transaction;
     if (t->texts.len + text.len > c->thread->conf->query_limit) {
         t->spoiled = true;
-        reply_error(c, "ERR the transaction is larger than client-query-buffer-limit");
+        client_reply_error(c, "ERR the transaction is larger than client-query-buffer-limit");
         return false;
     }
     resp_simple(client_reply_begin(c), "QUEUED");
@@ -757,7 +747,7 @@ static bool plan_phases(struct client *c, struct transaction *t) {
         if (q->phase == EXEC_BEFORE) *(changes_connection(q) ? &t->sets_before : &t->runs_before) = true;
     }
     if (!t->runs_before || !t->selects) return true;
-    reply_error(
+    client_reply_error(
         c, "EXECABORT Transaction discarded because of: with several shards, SELECT cannot run with this "
            "change of an index or function. Send it outside the transaction");
     return false;
@@ -853,7 +843,7 @@ static void begin_exec(struct client *c, const struct command_spec *spec) {
 static void run_exec(struct client *c, const struct command_spec *spec, const struct footprint *queued) {
     struct transaction *t = c->transaction;
     if (t == NULL || !t->queues) {
-        reply_error(c, "ERR EXEC without MULTI");
+        client_reply_error(c, "ERR EXEC without MULTI");
         return;
     }
     t->spoiled |= t->needs_only_shard && topology_shards(c->servers->map) != 1;
@@ -909,8 +899,8 @@ static void run_exec(struct client *c, const struct command_spec *spec, const st
         : u        ? backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, client_credentials(c))
                    : NULL;
     if (b == NULL && (t->watches || u == NULL || !may_wait(t))) {
-        reply_error(c, u && u->busy_conn ? u->busy_error
-                                         : "CLUSTERDOWN the shard of the transaction's keys is down");
+        client_reply_error(c, u && u->busy_conn ? u->busy_error
+                                                : "CLUSTERDOWN the shard of the transaction's keys is down");
         transaction_drop(c);
         return;
     }
@@ -952,7 +942,7 @@ void transaction_tend(struct client *c) {
 static void run_watch(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
                       struct places places) {
     if (transaction_queues(c)) {
-        reply_error(c, "ERR WATCH inside MULTI is not allowed");
+        client_reply_error(c, "ERR WATCH inside MULTI is not allowed");
         return;
     }
     struct places all = transaction_of(c)->places;
@@ -973,8 +963,8 @@ static void run_watch(struct client *c, const struct command_spec *spec, const s
     struct upstream *u = places.first < 0 ? NULL : servers_owner(c->servers, (uint32_t)places.first);
     struct backend *b = u ? private_take(c, u) : NULL;
     if (b == NULL) {
-        reply_error(c,
-                    u && u->busy_conn ? u->busy_error : "CLUSTERDOWN the shard of the watched keys is down");
+        client_reply_error(c, u && u->busy_conn ? u->busy_error
+                                                : "CLUSTERDOWN the shard of the watched keys is down");
         if (is_first) transaction_drop(c);
         return;
     }
@@ -988,32 +978,27 @@ static void run_watch(struct client *c, const struct command_spec *spec, const s
     backend_send_words(b, r, argv, argc);
 }
 
-static void run_unwatch(struct client *c) {
-    discard(c);
-    reply_ok(c);
-}
-
 void transaction_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
                      struct places places, const struct footprint *queued) {
     switch (spec->id) {
     case CMD_MULTI:
         if (transaction_queues(c)) {
-            reply_error(c, "ERR MULTI calls can not be nested");
+            client_reply_error(c, "ERR MULTI calls can not be nested");
             return;
         }
         transaction_of(c)->queues = true;
-        reply_ok(c);
+        client_reply_ok(c);
         break;
     case CMD_DISCARD:
         if (!transaction_queues(c)) {
-            reply_error(c, "ERR DISCARD without MULTI");
+            client_reply_error(c, "ERR DISCARD without MULTI");
             return;
         }
         discard(c);
-        reply_ok(c);
+        client_reply_ok(c);
         break;
     case CMD_EXEC: run_exec(c, spec, queued); break;
     case CMD_WATCH: run_watch(c, spec, argv, argc, places); break;
-    default: run_unwatch(c); break;
+    default: discard(c); client_reply_ok(c);
     }
 }
