@@ -127,34 +127,26 @@ static struct request *forward(const struct way *way, struct backend *b, uint32_
     return send_request(way, b, request_for(way, place));
 }
 
-/* The request in multibulk form: as it came, or written into `room`. */
-static struct slice multibulk(const struct way *way, struct buf *room) {
+/* The request in multibulk form: as it came, or written anew and valid until the next call. */
+static struct slice multibulk(const struct way *way) {
     if (likely(way->text.ptr[0] == '*')) return way->text;
+    struct buf *room = &commands_of(way->client)->rewritten;
+    buf_clear(room);
     backend_append_words(room, way->argv, way->argc);
     return buf_slice(room);
 }
 
-/* Until its shard has another primary. */
-static void park(const struct way *way, const struct upstream *u, uint32_t place) {
-    struct client *c = way->client;
-    struct buf room = {0};
-    redirect_park(c, request_for(way, place), u, multibulk(way, &room));
-    buf_deinit(&room);
-}
-
 static void send_fresh(const struct way *way, uint32_t place) {
     struct client *c = way->client;
-    struct buf room = {0};
     struct upstream *u;
     struct request *r = request_for(way, place);
     struct backend *b = fresh_reads_route(r, r, &u);
     if (b)
         send_request(way, b, r);
     else if (u && redirect_may_wait(c->servers, place))
-        redirect_park(c, r, u, multibulk(way, &room));
+        redirect_park(c, r, u, multibulk(way));
     else
         fresh_reads_refuse(r, u);
-    buf_deinit(&room);
 }
 
 static bool find_split_keys(const struct way *way, struct split_keys *keys);
@@ -168,14 +160,12 @@ static inline uint32_t place_of_split_key(const struct way *way, struct split_ke
 }
 
 static __attribute__((noinline)) void add_to_signal_queue(const struct way *way, uint32_t place) {
-    struct buf room = {0};
     struct request *r = request_for(way, place);
     struct split_keys keys;
     bool spans = way->places.spans && find_split_keys(way, &keys);
     for (unsigned i = 1; spans && i < keys.count; i++)
         signal_queue_add_place(r, &way->footprint, place_of_split_key(way, keys, i));
-    signal_queue_add(r, &way->footprint, way->argv, way->argc, multibulk(way, &room));
-    buf_deinit(&room);
+    signal_queue_add(r, &way->footprint, way->argv, way->argc, multibulk(way));
 }
 
 static inline void send_to(const struct way *way, uint32_t place) {
@@ -195,7 +185,7 @@ static inline void send_to(const struct way *way, uint32_t place) {
     if (likely(b != NULL))
         forward(way, b, place);
     else if (u && redirect_may_wait(c->servers, place))
-        park(way, u, place);
+        redirect_park(c, request_for(way, place), u, multibulk(way));
     else
         refuse_down(c, u);
 }
@@ -213,15 +203,13 @@ static bool same_group(const struct way *way, uint32_t place, uint32_t other) {
 
 /* `run` is across_run or waiters_block. */
 static void route_across(const struct way *way, void (*run)(struct request *whole, struct slice text)) {
-    struct buf room = {0};
     if (!across_is_possible(way->client)) {
         refuse_apart(way->client);
         return;
     }
     struct request *whole = deferred_create(way->client, way->spec);
     whole->flags |= REQUEST_RUNS_ALONE;
-    run(whole, multibulk(way, &room));
-    buf_deinit(&room);
+    run(whole, multibulk(way));
 }
 
 /* A command that is split is not atomic, and should not fail as a whole. So it must have a single key. */
@@ -235,10 +223,7 @@ static bool fits_batch(const struct way *way) {
 }
 
 static void route_to_batch(const struct way *way) {
-    struct buf room = {0};
-    batch_run(deferred_create(way->client, way->spec), multibulk(way, &room),
-              way->places.first == PLACE_CROSS);
-    buf_deinit(&room);
+    batch_run(deferred_create(way->client, way->spec), multibulk(way), way->places.first == PLACE_CROSS);
 }
 
 static void route_by_keys(const struct way *way) {
@@ -339,7 +324,6 @@ static void route_split(const struct way *way) {
 static bool route_debug(const struct way *way) {
     static const char *const of_keys[] = {"object",      "digest-value", "listpack",   "quicklist",
                                           "htstats-key", "sdslen",       "mallctl-key"};
-    struct buf room = {0};
     if (slice_is(way->argv[1], "populate")) {
         client_reply_error(way->client,
                            "ERR DEBUG POPULATE makes keys that are not where the proxy looks for them: ask "
@@ -347,8 +331,7 @@ static bool route_debug(const struct way *way) {
         return true;
     }
     if (slice_is(way->argv[1], "digest")) {
-        gather_all_shards(way->client, way->spec, multibulk(way, &room), gather_digest, NULL);
-        buf_deinit(&room);
+        gather_all_shards(way->client, way->spec, multibulk(way), gather_digest, NULL);
         return true;
     }
     for (size_t i = 0; i < sizeof(of_keys) / sizeof(of_keys[0]); i++) {
@@ -370,7 +353,6 @@ static bool refuse_without_shards(const struct way *way) {
 }
 
 static void route_all(const struct way *way) {
-    struct buf room = {0};
     if (search_route_applies(way->spec)) {
         search_route(way->client, way->spec, way->argv, way->argc);
         return;
@@ -384,8 +366,7 @@ static void route_all(const struct way *way) {
     }
     if (refuse_without_shards(way)) return;
     if (way->spec->parent == CMD_ACL) {
-        acl_command_change(way->client, way->spec, way->argv, way->argc, multibulk(way, &room));
-        buf_deinit(&room);
+        acl_command_change(way->client, way->spec, way->argv, way->argc, multibulk(way));
         return;
     }
     if (way->spec->route_kind == ROUTE_KIND_CURSOR) {
@@ -397,8 +378,7 @@ static void route_all(const struct way *way) {
         return;
     }
     if (all_slots_applies(way->client, way->spec)) {
-        all_slots_run(deferred_create(way->client, way->spec), NULL, multibulk(way, &room), NULL);
-        buf_deinit(&room);
+        all_slots_run(deferred_create(way->client, way->spec), NULL, multibulk(way), NULL);
         return;
     }
     if (way->spec->id == CMD_DEBUG && route_debug(way)) return;
@@ -409,8 +389,7 @@ static void route_all(const struct way *way) {
         return;
     }
     bool (*merge)(struct gather * g) = way->spec->id == CMD_HOTKEYS_GET ? hotkeys_merge : NULL;
-    gather_all_shards(way->client, way->spec, multibulk(way, &room), merge, NULL);
-    buf_deinit(&room);
+    gather_all_shards(way->client, way->spec, multibulk(way), merge, NULL);
 }
 
 /* To clients the proxy is one server, without cluster mode: libraries find out by this error. */
@@ -436,11 +415,9 @@ static void refuse(const struct way *way) {
 /* --- commands that own a connection --- */
 
 static void park_blocking(const struct way *way, uint32_t place) {
-    struct buf room = {0};
     struct request *r = request_for(way, place);
     r->piece = NULL;
-    redirect_park_blocking(way->client, r, multibulk(way, &room));
-    buf_deinit(&room);
+    redirect_park_blocking(way->client, r, multibulk(way));
 }
 
 static void route_blocking(const struct way *way) {
@@ -493,12 +470,10 @@ static bool needs_own(const struct way *way) {
 }
 
 static void route_private(const struct way *way) {
-    struct buf room = {0};
     switch (way->spec->route_kind) {
     case ROUTE_KIND_WAIT:
         if (refuse_without_shards(way)) break;
-        gather_wait(way->client, way->spec, multibulk(way, &room));
-        buf_deinit(&room);
+        gather_wait(way->client, way->spec, multibulk(way));
         break;
     case ROUTE_KIND_TRANSACTION: route_transaction(way); break;
     case ROUTE_KIND_SUBSCRIPTION: subscriptions_run(way->client, way->spec, way->argv, way->argc); break;
@@ -512,12 +487,6 @@ static void route_private(const struct way *way) {
         else
             route_by_keys(way);
     }
-}
-
-static void route_queued(const struct way *way) {
-    struct buf room = {0};
-    enqueue(way->client, way->spec, way->argv, way->argc, multibulk(way, &room), way->places);
-    buf_deinit(&room);
 }
 
 /* --- the checks that every command passes --- */
@@ -1006,9 +975,11 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
     if (likely(c->is_admitted))
         run_routed(&way, regional);
     else
-        route_queued(&way);
+        enqueue(c, way.spec, way.argv, way.argc, multibulk(&way), way.places);
     if (unlikely(way.spec->acl & WAIT_FOR_KEYS_TAKERS))
         wait_for_keys_note_taking(c, &(struct command_words){way.spec, way.argv, way.argc, c->db});
-    if (unlikely(resolved != NULL)) mem_free(resolved);
+    if (likely(resolved == NULL)) return true;
+    mem_free(resolved);
+    buf_deinit(&commands_of(c)->rewritten); /* only this command can make it large */
     return true;
 }

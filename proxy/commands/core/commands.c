@@ -19,6 +19,7 @@ void commands_init(struct commands *c, struct clients *clients, struct config_co
 
 void commands_deinit(struct commands *c) {
     key_refs_deinit(&c->keys);
+    buf_deinit(&c->rewritten);
     hot_keys_deinit(&c->hot_keys);
 }
 

@@ -15,6 +15,7 @@ struct commands {
     struct servers *servers;
     struct clients *clients;
     struct key_refs keys;           /* scratch space for the keys of one command */
+    struct buf rewritten;           /* room for the command that is being dispatched */
     struct late_write *late_writes; /* see copy_request.c */
     struct repair *repair;          /* borrowed; first thread of a pool only */
     bool has_fenced_clients;        /* see copies_hold */
