@@ -16,7 +16,6 @@
 #include "proxy/features/pubsub/subscriptions.h"
 #include "proxy/features/transactions/transaction.h"
 #include "proxy/ordering/scripts.h"
-#include "proxy/servers/backend.h"
 #include "proxy/users/access.h"
 
 static bool is_routed_by_keys(const struct command_spec *spec) {
@@ -70,10 +69,7 @@ static bool on_function_replies(struct gather *g) {
 
 static void function_in_exec(struct amendments *a, struct request *whole, const struct slice *argv,
                              int argc) {
-    struct buf text = {0};
-    backend_append_words(&text, argv, argc);
-    gather_all_as(whole, amendments_spec(a), buf_slice(&text), on_function_replies, a);
-    buf_deinit(&text);
+    gather_all_as(whole, amendments_spec(a), argv, argc, on_function_replies, a);
 }
 
 /* How the proxy runs a command for all shards beside a transaction. NULL: it does not. */

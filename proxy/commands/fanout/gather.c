@@ -15,20 +15,18 @@
 
 #define CHARGED_PART_MIN 4096
 
-struct gather *gather_for(struct clients *clients, struct request *whole, unsigned part_count) {
+struct gather *gather_for(struct clients *clients, struct request *whole, unsigned part_count,
+                          gather_finisher *finished, void *owner) {
     struct gather *g = mem_zalloc(sizeof(*g) + part_count * sizeof(*g->parts));
-    g->clients = clients;
-    g->left = g->part_count = part_count;
-    g->whole = whole;
+    *g = (struct gather){finished, owner, clients, whole, .left = part_count, .part_count = part_count};
     return g;
 }
 
-struct gather *gather_new(struct client *c, const struct command_spec *spec, unsigned part_count,
-                          size_t cost) {
+struct request *gather_queue(struct client *c, const struct command_spec *spec, size_t cost) {
     struct request *whole = client_request(c, spec);
     whole->flags |= REQUEST_PARTS;
     client_queue(c, whole, cost);
-    return gather_for(c->clients, whole, part_count);
+    return whole;
 }
 
 /* RANDOMKEY is not always of the same shard. */
@@ -168,8 +166,7 @@ void gather_copies(struct client *c, const struct command_spec *spec, const stru
     size_t cost = 0;
     for (int i = 0; i < count; i++)
         cost += words[i].len;
-    struct gather *g = gather_new(c, spec, 1, cost);
-    g->finished = copies_done;
+    struct gather *g = gather_for(c->clients, gather_queue(c, spec, cost), 1, copies_done, NULL);
     copy_request_run(c, gather_part(g, 0, place), words, count);
 }
 
@@ -177,7 +174,7 @@ void gather_copies(struct client *c, const struct command_spec *spec, const stru
 
 /* `whole` is NULL if the request is not queued yet. */
 static void ask_all(struct client *c, const struct command_spec *spec, struct request *whole,
-                    struct slice text, bool (*finished)(struct gather *g), void *owner) {
+                    struct slice text, gather_finisher *finished, void *owner) {
     struct thread *t = c->thread;
     struct servers *s = c->servers;
     /* What was not flushed, say, comes back with its server. */
@@ -189,10 +186,8 @@ static void ask_all(struct client *c, const struct command_spec *spec, struct re
         count = topology_shards(s->map);
     }
     unsigned parts = count ? count : 1; /* without shards, one part holds the error */
-    struct gather *g =
-        whole ? gather_for(c->clients, whole, parts) : gather_new(c, spec, parts, text.len * parts);
-    g->finished = finished;
-    g->owner = owner;
+    if (whole == NULL) whole = gather_queue(c, spec, text.len * parts);
+    struct gather *g = gather_for(c->clients, whole, parts, finished, owner);
     /* After a halt, nothing else would keep the later requests of a closed client behind it. */
     if (spec->flags & COMMAND_WRITE) g->whole->flags |= REQUEST_RUNS_ALONE;
     if (count == 0) redirect_refuse(t, gather_part(g, 0, REQUEST_NO_PLACE), NULL);
@@ -210,18 +205,20 @@ static void ask_all(struct client *c, const struct command_spec *spec, struct re
 }
 
 void gather_all_shards(struct client *c, const struct command_spec *spec, struct slice text,
-                       bool (*finished)(struct gather *g), void *owner) {
+                       gather_finisher *finished, void *owner) {
     ask_all(c, spec, NULL, text, finished, owner);
 }
 
-void gather_all_more(struct request *whole, struct slice text, bool (*finished)(struct gather *g),
-                     void *owner) {
+void gather_all_more(struct request *whole, struct slice text, gather_finisher *finished, void *owner) {
     ask_all(whole->client, whole->spec, whole, text, finished, owner);
 }
 
-void gather_all_as(struct request *whole, const struct command_spec *spec, struct slice text,
-                   bool (*finished)(struct gather *g), void *owner) {
-    ask_all(whole->client, spec, whole, text, finished, owner);
+void gather_all_as(struct request *whole, const struct command_spec *spec, const struct slice *words,
+                   int count, gather_finisher *finished, void *owner) {
+    struct buf text = {0};
+    backend_append_words(&text, words, count);
+    ask_all(whole->client, spec, whole, buf_slice(&text), finished, owner);
+    buf_deinit(&text);
 }
 
 /* --- rounds --- */
@@ -353,7 +350,7 @@ static void send_next_apart(struct request *r) {
 }
 
 static void ask_every_server(struct request *whole, const struct gather_round *round,
-                             bool (*finished)(struct gather *g), void *owner) {
+                             gather_finisher *finished, void *owner) {
     struct client *c = whole->client;
     struct buf list = {0}; /* made first, because the last part may end the request */
     TOPOLOGY_FOR(shard, c->servers->map) {
@@ -363,15 +360,13 @@ static void ask_every_server(struct request *whole, const struct gather_round *r
     }
     struct upstream **servers = (void *)list.ptr;
     unsigned count = (unsigned)(list.len / sizeof(void *));
-    struct gather *g = gather_for(c->clients, whole, count);
-    g->finished = finished;
-    g->owner = owner;
+    struct gather *g = gather_for(c->clients, whole, count, finished, owner);
     for (unsigned i = 0; i < count; i++)
         send_in_round(g, i, servers[i], backend_of_round(c, round, servers[i]), round);
     buf_deinit(&list);
 }
 
-void gather_round(struct request *whole, const struct gather_round *round, bool (*finished)(struct gather *g),
+void gather_round(struct request *whole, const struct gather_round *round, gather_finisher *finished,
                   void *owner) {
     struct client *c = whole->client;
     const struct topology *map = c->servers->map;
@@ -386,12 +381,10 @@ void gather_round(struct request *whole, const struct gather_round *round, bool 
     }
     if (count == 0) shards[count++] = TOPOLOGY_NONE; /* its parts hold the error */
     bool has_checks = round->check.len > 0;          /* the last part may end the round's owner */
-    struct gather *g = gather_for(c->clients, whole, has_checks ? 3 * count : count);
+    struct gather *g = gather_for(c->clients, whole, has_checks ? 3 * count : count, finished, owner);
     g->check_count = g->part_count - count;
     g->part_count = count;
     g->budget = round->budget;
-    g->finished = finished;
-    g->owner = owner;
     if (round->checks_apart) g->round = round;
     must(c->order.is_repeated && (has_checks || !round->checks_apart));
     for (unsigned i = 0; i < count; i++) {
@@ -408,14 +401,11 @@ void gather_round(struct request *whole, const struct gather_round *round, bool 
     }
 }
 
-void gather_first_shard(struct request *whole, struct slice text, bool (*finished)(struct gather *g),
-                        void *owner) {
+void gather_first_shard(struct request *whole, struct slice text, gather_finisher *finished, void *owner) {
     struct client *c = whole->client;
-    struct gather *g = gather_for(c->clients, whole, 1);
+    struct gather *g = gather_for(c->clients, whole, 1, finished, owner);
     struct request *r = gather_part(g, 0, REQUEST_NO_PLACE);
     struct upstream *u = NULL;
-    g->finished = finished;
-    g->owner = owner;
     c->flags |= CLIENT_WAITS;
     TOPOLOGY_FOR(shard, c->servers->map) {
         u = servers_upstream(c->servers, shard);
@@ -478,8 +468,7 @@ void gather_wait(struct client *c, const struct command_spec *spec, struct slice
         wrote = UINT64_MAX;
         count = topology_shards(map);
     }
-    struct gather *g = gather_new(c, spec, count, text.len * count);
-    g->finished = waited;
+    struct gather *g = gather_for(c->clients, gather_queue(c, spec, text.len * count), count, waited, NULL);
     c->flags |= CLIENT_WAITS;
     TOPOLOGY_FOR(shard, map)
     if (wrote >> shard % 64 & 1) ask_alone(g, c, part++, shard, text);
@@ -487,32 +476,22 @@ void gather_wait(struct client *c, const struct command_spec *spec, struct slice
 }
 
 void gather_one_more(struct request *whole, uint16_t shard, const struct slice *words, int count,
-                     bool (*finished)(struct gather *g), void *owner) {
+                     gather_finisher *finished, void *owner) {
     struct client *c = whole->client;
-    struct gather *g = gather_for(c->clients, whole, 1);
+    struct gather *g = gather_for(c->clients, whole, 1, finished, owner);
     g->parts[0].first = shard;
-    g->finished = finished;
-    g->owner = owner;
     struct request *r = gather_part(g, 0, REQUEST_NO_PLACE);
     struct backend *b = part_backend(c, r, servers_upstream(c->servers, shard));
     if (b) backend_send_words(b, r, words, count);
 }
 
 void gather_place_more(struct request *whole, uint32_t place, const struct slice *words, int count,
-                       bool (*finished)(struct gather *g), void *owner) {
+                       gather_finisher *finished, void *owner) {
     struct client *c = whole->client;
-    struct gather *g = gather_for(c->clients, whole, 1);
-    g->finished = finished;
-    g->owner = owner;
+    struct gather *g = gather_for(c->clients, whole, 1, finished, owner);
     struct request *r = gather_part(g, 0, place);
     struct upstream *u = servers_owner(c->servers, place);
     struct backend *b =
         u ? backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, client_credentials(c)) : NULL;
     gather_send_part(c, r, b, u, words, count);
-}
-
-void gather_one_shard(struct client *c, const struct command_spec *spec, uint16_t shard,
-                      const struct slice *words, int count) {
-    struct request *whole = deferred_create(c, spec);
-    gather_one_more(whole, shard, words, count, NULL, NULL);
 }

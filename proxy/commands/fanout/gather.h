@@ -26,10 +26,13 @@ bool gather_budget_take(struct thread *t, struct gather_budget *b, size_t more);
 /* Whether the next round may begin. It reserves what the last one has lacked. */
 enum working_verdict gather_budget_renew(struct thread *t, struct gather_budget *b);
 
+struct gather;
+typedef bool gather_finisher(struct gather *g);
+
 struct gather {
     /* Instead of merging, once all parts are there. True: whole->reply is the reply; false: whoever it hands
      * `whole` to calls deferred_finish. NULL: they are merged by their kind. */
-    bool (*finished)(struct gather *g);
+    gather_finisher *finished;
     void *owner; /* of `finished` */
     struct clients *clients;
     struct request *whole;
@@ -56,7 +59,7 @@ void gather_split(struct client *c, const struct command_spec *spec, const struc
                   const uint32_t *places, struct split_keys keys, size_t cost,
                   const struct footprint *queued);
 void gather_all_shards(struct client *c, const struct command_spec *spec, struct slice text,
-                       bool (*finished)(struct gather *g), void *owner);
+                       gather_finisher *finished, void *owner);
 
 /* WAIT and its like: asks the shards that the client wrote to (all, if it wrote nothing), each on a
  * connection of the client's own. It blocks, and nobody else is behind it. */
@@ -65,20 +68,16 @@ void gather_wait(struct client *c, const struct command_spec *spec, struct slice
 void gather_copies(struct client *c, const struct command_spec *spec, const struct slice *words, int count,
                    uint32_t place);
 
-void gather_one_shard(struct client *c, const struct command_spec *spec, uint16_t shard,
-                      const struct slice *words, int count);
-
-/* The same for a request of a client that is there, deferred already, with `finished` as above. */
+/* To one shard, for a request of a client that is there, deferred already. */
 void gather_one_more(struct request *whole, uint16_t shard, const struct slice *words, int count,
-                     bool (*finished)(struct gather *g), void *owner);
+                     gather_finisher *finished, void *owner);
 /* To the owner of a place. It follows redirects in order, and waits for a failover. */
 void gather_place_more(struct request *whole, uint32_t place, const struct slice *words, int count,
-                       bool (*finished)(struct gather *g), void *owner);
-void gather_all_more(struct request *whole, struct slice text, bool (*finished)(struct gather *g),
-                     void *owner);
-/* The same for a command other than that of `whole`. */
-void gather_all_as(struct request *whole, const struct command_spec *spec, struct slice text,
-                   bool (*finished)(struct gather *g), void *owner);
+                       gather_finisher *finished, void *owner);
+void gather_all_more(struct request *whole, struct slice text, gather_finisher *finished, void *owner);
+/* The same for `words`, which count as the command `spec`. */
+void gather_all_as(struct request *whole, const struct command_spec *spec, const struct slice *words,
+                   int count, gather_finisher *finished, void *owner);
 
 /* One step of a request that takes several: a command for each shard that can have keys. */
 struct gather_round {
@@ -102,13 +101,12 @@ struct gather_round {
     struct gather_budget *budget; /* may be NULL */
 };
 /* The `first` of each part is its shard. `finished` may run before this returns. */
-void gather_round(struct request *whole, const struct gather_round *round, bool (*finished)(struct gather *g),
+void gather_round(struct request *whole, const struct gather_round *round, gather_finisher *finished,
                   void *owner);
 
 /* Asks the first shard that is up, on a connection of the client's own. The client waits as in WAIT, until
  * `finished` calls gather_end_wait. */
-void gather_first_shard(struct request *whole, struct slice text, bool (*finished)(struct gather *g),
-                        void *owner);
+void gather_first_shard(struct request *whole, struct slice text, gather_finisher *finished, void *owner);
 void gather_end_wait(struct client *c);
 
 /* A gather's `finished` for DEBUG DIGEST. */

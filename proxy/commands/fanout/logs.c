@@ -10,8 +10,8 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/resp/resp_reply.h"
+#include "proxy/clients/deferred.h"
 #include "proxy/commands/fanout/gather.h"
-#include "proxy/servers/backend.h"
 #include <stdlib.h>
 
 #define SLOWLOG_COUNT 10 /* without a number */
@@ -126,7 +126,6 @@ static bool merge(struct gather *g) {
 
 bool logs_take(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc) {
     int64_t most = -1; /* all */
-    struct buf text = {0};
     if (spec->id == CMD_SLOWLOG_GET || spec->id == CMD_COMMANDLOG_GET) {
         most = SLOWLOG_COUNT;
         if (argc > 2 && !num_parse_int64(argv[2].ptr, argv[2].len, &most))
@@ -134,8 +133,6 @@ bool logs_take(struct client *c, const struct command_spec *spec, const struct s
     } else if (spec->id != CMD_LATENCY_HISTORY && spec->id != CMD_LATENCY_LATEST) {
         return false;
     }
-    backend_append_words(&text, argv, argc);
-    gather_all_shards(c, spec, buf_slice(&text), merge, (void *)(intptr_t)most);
-    buf_deinit(&text);
+    gather_all_as(deferred_create(c, spec), spec, argv, argc, merge, (void *)(intptr_t)most);
     return true;
 }

@@ -169,9 +169,6 @@ static bool on_replies(struct gather *g) {
 }
 
 void publish_query(struct amendments *a, struct request *whole, const struct slice *argv, int argc) {
-    struct buf text = {0};
     order_run_alone(whole->client);
-    backend_append_words(&text, argv, argc);
-    gather_all_as(whole, a ? amendments_spec(a) : whole->spec, buf_slice(&text), on_replies, a);
-    buf_deinit(&text);
+    gather_all_as(whole, a ? amendments_spec(a) : whole->spec, argv, argc, on_replies, a);
 }

@@ -9,7 +9,7 @@
 struct shared_change {
     struct buf text; /* the plain request */
     bool logins_to_primaries;
-    bool (*finished)(struct gather *g);
+    gather_finisher *finished;
     void *owner;
 };
 
@@ -53,7 +53,7 @@ static bool on_reply(struct gather *g) {
 }
 
 void shared_change_send(struct client *c, const struct command_spec *spec, struct slice text,
-                        bool logins_to_primaries, bool (*finished)(struct gather *g), void *owner) {
+                        bool logins_to_primaries, gather_finisher *finished, void *owner) {
     if (shared_change_applies(c, spec))
         shared_change_continue(deferred_create(c, spec), text, logins_to_primaries, finished, owner);
     else
@@ -61,7 +61,7 @@ void shared_change_send(struct client *c, const struct command_spec *spec, struc
 }
 
 void shared_change_continue(struct request *whole, struct slice text, bool logins_to_primaries,
-                            bool (*finished)(struct gather *g), void *owner) {
+                            gather_finisher *finished, void *owner) {
     if (!shared_change_applies(whole->client, whole->spec)) {
         gather_all_more(whole, text, finished, owner);
         return;

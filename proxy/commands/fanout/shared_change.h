@@ -15,9 +15,9 @@ bool shared_change_applies(const struct client *c, const struct command_spec *sp
 /* Used like gather_all_shards, which it falls back to. An option that holds a clear-text password is refused
  * in a deployment that shares, unless `logins_to_primaries` is set. */
 void shared_change_send(struct client *c, const struct command_spec *spec, struct slice text,
-                        bool logins_to_primaries, bool (*finished)(struct gather *g), void *owner);
+                        bool logins_to_primaries, gather_finisher *finished, void *owner);
 /* The same for a deferred request (deferred.h), whose client is still there. */
 void shared_change_continue(struct request *whole, struct slice text, bool logins_to_primaries,
-                            bool (*finished)(struct gather *g), void *owner);
+                            gather_finisher *finished, void *owner);
 
 #endif

@@ -190,9 +190,7 @@ static void split_again(struct backend *b, struct request *r) {
     if (r->flags & REQUEST_PROBES) probe_end(c->clients, r->place, r->serial, false);
     r->flags &= (uint16_t)~REQUEST_PROBES;
     buf_clear(&r->reply);
-    struct gather *g = gather_for(c->clients, r->whole, order_keys(&s));
-    g->finished = answer_parted;
-    g->owner = r;
+    struct gather *g = gather_for(c->clients, r->whole, order_keys(&s), answer_parted, r);
     send_parts(&s, g);
     buf_deinit(&text);
 }
@@ -238,7 +236,7 @@ void gather_split(struct client *c, const struct command_spec *spec, const struc
         s.by_shard = false;
         part_count = order_keys(&s);
     }
-    struct gather *g = gather_new(c, spec, part_count, cost);
+    struct gather *g = gather_for(c->clients, gather_queue(c, spec, cost), part_count, NULL, NULL);
     if (fresh_reads_apply(c)) fresh_reads_split(g->whole);
     if (s.by_shard) {
         struct key_use *uses = g->owner = mem_alloc(keys.count * sizeof(*uses));

@@ -8,7 +8,6 @@
 #include "proxy/clients/deferred.h"
 #include "proxy/commands/fanout/gather.h"
 #include "proxy/ordering/outage.h"
-#include "proxy/servers/backend.h"
 
 #define QUESTION_WORDS 4
 
@@ -16,14 +15,6 @@ struct swap {
     struct outage_wait wait;
     struct slice *question; /* owned */
 };
-
-static void ask_all(struct request *whole, const struct slice *words, int count,
-                    bool (*finished)(struct gather *g), void *owner) {
-    struct buf text = {0};
-    backend_append_words(&text, words, count);
-    gather_all_more(whole, buf_slice(&text), finished, owner);
-    buf_deinit(&text);
-}
 
 static bool has_client(const struct thread *t, const struct swap *s) {
     return s->wait.whole->client && !(s->wait.whole->client->flags & CLIENT_CLOSED) && !t->closing;
@@ -45,7 +36,7 @@ static bool on_checked(struct gather *g) {
         swaps = !is_moving && !resp_is_error(buf_slice(reply), ERROR_OOM) && !merge_is_outage(reply);
         if (!swaps) buf_append_slice(&g->whole->reply, buf_slice(reply));
     }
-    if (swaps) ask_all(g->whole, s->question + 1, QUESTION_WORDS - 1, NULL, NULL);
+    if (swaps) gather_all_as(g->whole, g->whole->spec, s->question + 1, QUESTION_WORDS - 1, NULL, NULL);
     destroy(s);
     return !swaps;
 }
@@ -53,7 +44,7 @@ static bool on_checked(struct gather *g) {
 static void ask(struct thread *t, struct outage_wait *wait) {
     struct swap *s = LIST_OWNER(wait, struct swap, wait);
     if (has_client(t, s)) {
-        ask_all(s->wait.whole, s->question, QUESTION_WORDS, on_checked, s);
+        gather_all_as(s->wait.whole, s->wait.whole->spec, s->question, QUESTION_WORDS, on_checked, s);
         return;
     }
     deferred_finish(t, s->wait.whole);
@@ -65,6 +56,6 @@ bool swap_take(struct client *c, const struct command_spec *spec, const struct s
     const struct slice question[QUESTION_WORDS] = {SLICE("_FT.PARTIAL"), argv[0], argv[1], argv[2]};
     struct swap *s = mem_alloc(sizeof(*s));
     *s = (struct swap){outage_wait_of(deferred_create(c, spec), ask), slices_copy(question, QUESTION_WORDS)};
-    ask_all(s->wait.whole, question, QUESTION_WORDS, on_checked, s);
+    gather_all_as(s->wait.whole, s->wait.whole->spec, question, QUESTION_WORDS, on_checked, s);
     return true;
 }

@@ -336,7 +336,7 @@ static void info_of_shard(struct local_call *call) {
     words[0] = call->argv[0];
     for (int i = 3; i < call->argc; i++)
         words[i - 2] = call->argv[i];
-    gather_one_shard(call->client, call->spec, shard, words, call->argc - 2);
+    gather_one_more(deferred_create(call->client, call->spec), shard, words, call->argc - 2, NULL, NULL);
     mem_free(words);
 }
 
