@@ -29,9 +29,8 @@ static void on_script_loaded(struct request *r) {
 static void load(struct search *s) {
     struct upstream *u = servers_owner(s->thread->members[CREW_SERVERS], s->place);
     struct backend *b = u && !s->thread->closing ? backend_shared(u, 0, 2) : NULL;
-    const char *at = s->text.ptr;
-    struct resp_token text;
-    if (b == NULL || s->text.len == 0 || !resp_token_next(&at, at + s->text.len, &text)) {
+    struct resp_token text = resp_first_token(buf_slice(&s->text));
+    if (b == NULL || text.null) {
         end_search(s);
         return;
     }
@@ -49,17 +48,6 @@ static void on_script_shown(struct request *r) {
     if (--s->left == 0) load(s);
 }
 
-/* The SHA1 digest is the second word of the request. */
-static bool read_digest(struct slice text, struct slice *digest) {
-    struct resp_token head, word;
-    const char *at = text.ptr, *end = at + text.len;
-    if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &word) ||
-        !resp_token_next(&at, end, &word))
-        return false;
-    *digest = word.text;
-    return true;
-}
-
 static void ask(struct search *s, struct upstream *u, struct slice digest) {
     struct backend *b = backend_shared(u, 0, 2);
     if (b == NULL) return;
@@ -72,14 +60,14 @@ static void ask(struct search *s, struct upstream *u, struct slice digest) {
 static struct search *ask_others(struct thread *t, struct slice text, uint32_t place,
                                  const struct upstream *lacking) {
     struct servers *servers = t->members[CREW_SERVERS];
-    struct slice digest;
+    struct slice digest = {0}; /* the second word of the request */
     struct search *s = mem_alloc(sizeof(*s));
     *s = (struct search){.thread = t, .place = place, .left = 1};
-    if (!read_digest(text, &digest)) return s;
+    if (!resp_next_element(text, &digest) || !resp_next_element(text, &digest)) return s;
     TOPOLOGY_FOR(shard, servers->map) {
         struct upstream *u = servers_upstream(servers, shard);
         bool was_asked = lacking && lacking->identity.finds_scripts && u->identity.finds_scripts;
-        if (u != lacking && !was_asked) ask(s, u, digest);
+        if (u != lacking && !was_asked) ask(s, u, resp_first_token(digest).text);
     }
     return s;
 }

@@ -109,18 +109,12 @@ static void write_report(struct resp_writer *w, struct report *r, bool shows_nam
     }
 }
 
-static bool is_null(const struct buf *reply) {
-    const char *at = reply->ptr;
-    struct resp_token token;
-    return resp_token_next(&at, at + reply->len, &token) && token.null;
-}
-
 bool hotkeys_merge(struct gather *g) {
     struct report report = {0};
     unsigned errors = 0, nulls = 0, added = 0;
     for (unsigned i = 0; i < g->part_count; i++) {
         errors += merge_is_error(&g->parts[i].reply);
-        nulls += is_null(&g->parts[i].reply);
+        nulls += resp_first_token(buf_slice(&g->parts[i].reply)).null;
         added += add_reply(&report, &g->parts[i].reply);
     }
     if (errors || nulls == g->part_count) {

@@ -13,11 +13,6 @@ bool merge_is_outage(const struct buf *reply) {
     return error_kind_of(buf_slice(reply)) & (ERROR_KIND_NO_PRIMARY | ERROR_KIND_IN_DOUBT);
 }
 
-static bool is_null(const struct buf *reply) {
-    return (reply->len >= 3 && reply->ptr[0] == '_') ||
-           (reply->len >= 4 && memcmp(reply->ptr + 1, "-1", 2) == 0);
-}
-
 bool merge_may_have_run(const struct buf *error) {
     return resp_is_error(buf_slice(error), ERROR_MAY_HAVE_RUN) ||
            resp_is_error(buf_slice(error), ERROR_UNCONFIRMED);
@@ -235,7 +230,7 @@ static void take_one(const struct merge *m, unsigned begin, bool (*good)(const s
 }
 
 static bool is_value(const struct buf *reply) {
-    return !merge_is_error(reply) && !is_null(reply);
+    return !merge_is_error(reply) && !resp_first_token(buf_slice(reply)).null;
 }
 static bool is_no_error(const struct buf *reply) {
     return !merge_is_error(reply);

@@ -53,16 +53,12 @@ static void merge_names(const struct gather *g, struct buf *out) {
     size_t count = 0;
     map_init(&seen, (uint64_t)(uintptr_t)g);
     for (unsigned i = 0; i < g->part_count; i++) {
-        const char *at = g->parts[i].reply.ptr, *end = at + g->parts[i].reply.len;
-        struct resp_token head, name;
-        if (!resp_token_next(&at, end, &head) || head.type != '*') continue;
-        for (int64_t k = 0; k < head.count; k++) {
-            const char *start = at;
-            if (!resp_token_next(&at, end, &name)) break;
-            if (tracking_is_mailbox(name.text) || slice_eq(name.text, SLICE(HELLO_CHANNEL)) ||
-                map_put(&seen, name.text, &seen))
+        for (struct slice element = {0}; resp_next_element(buf_slice(&g->parts[i].reply), &element);) {
+            struct slice name = resp_first_token(element).text;
+            if (tracking_is_mailbox(name) || slice_eq(name, SLICE(HELLO_CHANNEL)) ||
+                map_put(&seen, name, &seen))
                 continue;
-            buf_append(&names, start, (size_t)(at - start));
+            buf_append_slice(&names, element);
             count++;
         }
     }
@@ -149,7 +145,7 @@ static void merge_counts(const struct gather *g, const struct command_spec *spec
 static void merge_as(const struct gather *g, const struct command_spec *spec, struct buf *out) {
     for (unsigned i = 0; i < g->part_count; i++) {
         const struct buf *reply = &g->parts[i].reply;
-        if (reply->len && reply->ptr[0] != '-') continue;
+        if (!merge_is_error(reply)) continue;
         buf_append_slice(out, buf_slice(reply));
         return;
     }

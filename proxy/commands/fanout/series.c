@@ -32,10 +32,8 @@ static bool write_slice(struct long_reply *reply) {
 }
 
 static bool add_part(struct ts_results *results, const struct buf *reply) {
-    const char *at = reply->ptr;
-    struct resp_token bulk;
-    return resp_token_next(&at, reply->ptr + reply->len, &bulk) && bulk.type == '$' &&
-           ts_results_add(results, bulk.text);
+    struct resp_token bulk = resp_first_token(buf_slice(reply));
+    return bulk.type == '$' && ts_results_add(results, bulk.text);
 }
 
 static void write_error(const struct gather *g, const struct merge_part *part) {

@@ -305,16 +305,11 @@ static void merge_pairs(const struct job *job, struct buf *out) {
     struct buf body = {0};
     uint64_t pairs = 0;
     for (unsigned i = 0; i < 3; i++) {
-        struct resp_token head, name;
-        if (parts[i]->len == 0) continue;
-        const char *at = parts[i]->ptr, *end = at + parts[i]->len;
-        if (!resp_token_next(&at, end, &head) || !strchr("*%", head.type)) continue;
-        for (int64_t k = 0; k + 1 < head.count; k += 2) {
-            const char *start = at;
-            if (!resp_token_next(&at, end, &name) || !strchr("+$", name.type)) break;
-            if (!resp_value_skip(&at, end)) break;
-            if (parts[i] == &job->shards && proxy_option_known(name.text)) continue;
-            buf_append(&body, start, (size_t)(at - start));
+        for (struct slice value = {0}; resp_next_element(buf_slice(parts[i]), &value);) {
+            struct slice name = value;
+            if (!strchr("+$", name.ptr[0]) || !resp_next_element(buf_slice(parts[i]), &value)) break;
+            if (parts[i] == &job->shards && proxy_option_known(resp_first_token(name).text)) continue;
+            buf_append(&body, name.ptr, name.len + value.len);
             pairs++;
         }
     }
@@ -341,16 +336,10 @@ static void merge_descriptions(const struct job *job, struct buf *out) {
     const struct buf *parts[] = {&job->reply, &job->map, &job->shards};
     struct buf all = {0};
     for (unsigned i = 0; i < 3; i++) {
-        struct resp_token head, name;
-        if (parts[i]->len == 0) continue;
-        const char *at = parts[i]->ptr, *end = at + parts[i]->len;
-        if (!resp_token_next(&at, end, &head) || head.type != '*') continue;
-        for (const char *start = at; at < end && resp_value_skip(&at, end); start = at) {
-            const char *field = start;
-            if (!resp_token_next(&field, at, &head) || !resp_value_skip(&field, at) ||
-                !resp_token_next(&field, at, &name) || name.type != '$')
-                break;
-            struct description one = {name.text, {start, (size_t)(at - start)}};
+        for (struct slice map = {0}; resp_next_element(buf_slice(parts[i]), &map);) {
+            struct slice name = {0};
+            if (!resp_next_element(map, &name) || !resp_next_element(map, &name)) break;
+            struct description one = {resp_first_token(name).text, map};
             if (parts[i] != &job->shards || !proxy_option_known(one.name))
                 buf_append(&all, &one, sizeof(one));
         }
