@@ -164,7 +164,7 @@ bool service_start(struct service *s, const struct service_owner *owner, struct 
         s->service_threads[i].service = s;
         s->service_threads[i].index = (unsigned)i;
         s->threads[i] = &s->service_threads[i].worker.thread;
-        worker_inherit(&s->service_threads[i].worker, inherited);
+        s->service_threads[i].worker.inherits = inherited;
     }
     s->running = 1; /* counts the first thread, which service_run starts later */
     for (s->joinable = 1; s->joinable < threads && !failed; s->joinable++) {

@@ -126,10 +126,6 @@ static bool is_successor(const struct worker *w) {
     return w->inherits && w->inherits->count > 0;
 }
 
-void worker_inherit(struct worker *w, struct inheritance *from) {
-    w->inherits = from;
-}
-
 /* --- what clients need of the modules above them --- */
 
 static void comes(struct client *c) {

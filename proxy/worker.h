@@ -20,7 +20,7 @@ struct worker {
     struct clients clients;
     struct commands commands;
     struct listeners listeners;
-    struct inheritance *inherits;        /* borrowed; NULL: nothing */
+    struct inheritance *inherits;        /* borrowed, and set before worker_init; NULL: nothing */
     struct exporter exporter;            /* used by the first thread only */
     struct function_sync *function_sync; /* of the first thread; NULL: there is none */
     struct repair *repair;               /* first thread of a pool only */
@@ -38,8 +38,6 @@ struct worker {
  * simulation, else NULL. False: the log says why, and worker_deinit is the only call left. */
 bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct proxy_settings *settings,
                  struct logger *log, struct config_context *config_ctx, struct sim_world *world);
-/* Before worker_init. Borrowed. */
-void worker_inherit(struct worker *w, struct inheritance *from);
 /* After worker_init. A process that has inherited sockets listens only now, and first runs turns until it
  * knows the shards. False: it does not listen. */
 bool worker_take_over(struct worker *w);

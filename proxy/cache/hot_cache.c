@@ -3,7 +3,6 @@
  * primaries and slots. Own writes are handled by own_writes.h, and TTLs by fill.c. Rights are checked before
  * a command gets here. */
 #include "proxy/cache/hot_cache.h"
-#include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/commands/keys.h"
 #include "proxy/cache/fill.h"

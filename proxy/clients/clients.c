@@ -9,16 +9,12 @@
 #define GATHER_US      2000
 #define HELD_BYTES_MAX 4096
 
-static struct client *client_at(struct link *at) {
-    return LIST_OWNER(at, struct client, all);
-}
-
 /* --- pause --- */
 
 static void unpause(struct clients *c) {
     c->paused_until_us = 0;
     io_timer_cancel(c->thread->io, &c->pause_end);
-    LIST_FOR(at, next, &c->all) client_resume(client_at(at), WAIT_CLIENT_PAUSE);
+    LIST_EACH(struct client, one, &c->all, all) client_resume(one, WAIT_CLIENT_PAUSE);
 }
 
 static void on_pause_end(struct io_timer *timer) {
@@ -41,7 +37,7 @@ void clients_pause(struct clients *c, int64_t until_us, bool all) {
 void clients_tend(struct clients *c, int64_t now_us) {
     if (now_us - c->tended_us < TEND_US) return;
     c->tended_us = now_us;
-    LIST_FOR(at, next, &c->all) client_tend(client_at(at), now_us);
+    LIST_EACH(struct client, one, &c->all, all) client_tend(one, now_us);
 }
 
 void clients_go_on(struct clients *c) {
@@ -137,8 +133,7 @@ void clients_deinit(struct clients *c) {
 }
 
 void clients_set(struct clients *c) {
-    LIST_FOR(at, next, &c->all) {
-        struct client *one = client_at(at);
+    LIST_EACH(struct client, one, &c->all, all) {
         one->parser.bulk_len_max = (int64_t)c->thread->conf->bulk_len_max;
         one->parser.trusted = !client_needs_auth(one);
     }
@@ -146,5 +141,5 @@ void clients_set(struct clients *c) {
 
 void clients_close(struct clients *c) {
     io_timer_cancel(c->thread->io, &c->pause_end);
-    LIST_FOR(at, next, &c->all) client_close(client_at(at), false);
+    LIST_EACH(struct client, one, &c->all, all) client_close(one, false);
 }

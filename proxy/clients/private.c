@@ -28,7 +28,7 @@ struct backend *private_take(struct client *c, struct upstream *u) {
     return c->own;
 }
 
-void private_return(struct client *c) {
+static void private_return(struct client *c) {
     struct backend *b = c->own;
     c->own = NULL;
     if (b) backend_give_back(b);

@@ -11,8 +11,6 @@
 struct backend *private_take(struct client *c, struct upstream *u);
 /* The client's queue is empty: a connection that was taken for one blocking command goes back. */
 void private_idle(struct client *c);
-/* It is not needed any more, and has no state of the client's (no watched keys). */
-void private_return(struct client *c);
 /* The client goes, whatever is under way. */
 /* The client is not who it was: its connection ends, and keys that are watched there are as good as changed.
  * One that blocks there is disconnected. */

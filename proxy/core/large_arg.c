@@ -9,7 +9,7 @@ struct large_arg *large_arg_create(size_t len) {
     return c;
 }
 
-void large_arg_return(struct large_arg *c) {
+static void large_arg_return(struct large_arg *c) {
     must(c->holders > 0);
     if (--c->holders == 0) mem_free_sized(c, sizeof(*c) + c->len);
 }

@@ -17,7 +17,6 @@ struct large_arg {
 };
 
 struct large_arg *large_arg_create(size_t len); /* with one reference; NULL: out of memory */
-void large_arg_return(struct large_arg *c);
 void large_arg_return_all(struct large_arg **list);
 
 /* Writes `s` as a bulk string: by reference if it is in `list` (which may be NULL), otherwise by copy. */

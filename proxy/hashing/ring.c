@@ -9,7 +9,6 @@
 #include "common/base/panic.h"
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 

@@ -206,8 +206,7 @@ static void resend(struct thread *t, struct retry *retry) {
         if (p->is_private || p->at[0] || probe_is(clients_of(t), r->place, r->serial))
             retry_after(t, retry, p->tries - 1, resend);
         else
-            await_primary(t,
-                          p); /* its probe has given up; without a new one, a later request could pass it */
+            await_primary(t, p); /* its probe has given up, and without one a later request could pass it */
         return;
     }
     if (b) {
@@ -304,8 +303,8 @@ static void go_across(struct backend *b, struct request *r) {
     struct buf text = {0};
     bool blocks = backend_blocks(b, r);
     read_for_resend(b, r, &text);
-    if (r->flags & REQUEST_PROBES) probe_end(c->clients, r->place, r->serial, false);
-    r->flags &= (uint16_t) ~(REQUEST_SENT | REQUEST_PROBES | REQUEST_LEARNS_OWNER);
+    stop_probing(c->thread, r);
+    r->flags &= (uint16_t)~REQUEST_SENT;
     r->flags |= REQUEST_PARTS;
     buf_clear(&r->reply);
     if (blocks) private_idle(c);
@@ -625,18 +624,14 @@ bool redirect_lost(struct backend *b, struct request *r) {
     return take_failed(b, r, repeats);
 }
 
-static void writes(struct request *r, uint64_t bit) {
+void redirect_writes(struct request *r, uint64_t bit) {
     if (r->client) client_note_write(r->client, r, bit);
 }
 
-const struct request_ops redirect_ops = {redirect_refused, redirect_lost, writes, redirect_probe_done};
+const struct request_ops redirect_ops = {redirect_refused, redirect_lost, redirect_writes,
+                                         redirect_probe_done};
 
 /* --- finding a slot's owner without a client --- */
-
-static void writes_nothing(struct request *r, uint64_t bit) {}
-
-static const struct request_ops find_owner_ops = {redirect_refused, redirect_lost, writes_nothing,
-                                                  redirect_probe_done};
 
 void redirect_find_owner(struct clients *c, struct slice name) {
     uint32_t place = router_place(&c->servers->router, name);
@@ -645,7 +640,7 @@ void redirect_find_owner(struct clients *c, struct slice name) {
     if (b == NULL) return;
     struct request *r = request_new(c->thread, NULL, request_ignore, NULL);
     r->place = place;
-    r->ops = &find_owner_ops;
+    r->ops = &redirect_ops;
     backend_send_words(b, r, (struct slice[]){SLICE("EXISTS"), name}, 2);
 }
 
@@ -662,7 +657,7 @@ void redirect_send(struct clients *c, struct request *r, int db, uint64_t conns_
 void redirect_send_in(struct clients *c, struct request *r, int db, uint8_t proto, uint64_t conns_id,
                       const struct slice *words, int count) {
     if (r->place == REQUEST_NO_PLACE) r->place = router_key_place(&c->servers->router, db, words[1]);
-    r->ops = &find_owner_ops;
+    r->ops = &redirect_ops;
     struct upstream *u = c->thread->closing ? NULL : servers_owner(c->servers, r->place);
     struct backend *b = u ? backend_for_client(u, db, proto, conns_id, NULL) : NULL;
     if (b) {

@@ -10,6 +10,7 @@ extern const struct request_ops redirect_ops;
 /* Its callbacks, for use in other request_ops. */
 bool redirect_refused(struct backend *b, struct request *r);
 bool redirect_lost(struct backend *b, struct request *r);
+void redirect_writes(struct request *r, uint64_t bit);
 void redirect_probe_done(struct thread *t, struct request *r);
 
 /* Extracts the slot and address from a MOVED or ASK that `b` sent. Returns false if `reply` is neither. */

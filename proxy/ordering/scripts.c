@@ -3,7 +3,6 @@
 #include "proxy/ordering/scripts.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "common/base/sha1.h"
 #include "proxy/ordering/redirect.h"
 
 struct search {
@@ -105,11 +104,7 @@ static bool refused(struct backend *b, struct request *r) {
     return begin_search(b, r) || redirect_refused(b, r);
 }
 
-static void writes(struct request *r, uint64_t bit) {
-    redirect_ops.writes(r, bit);
-}
-
-const struct request_ops scripts_ops = {refused, redirect_lost, writes, redirect_probe_done};
+const struct request_ops scripts_ops = {refused, redirect_lost, redirect_writes, redirect_probe_done};
 
 bool scripts_applies(const struct command_spec *spec) {
     return spec->id == CMD_EVALSHA || spec->id == CMD_EVALSHA_RO;

@@ -83,7 +83,8 @@ static struct upstream *by_address(const struct choice *choice, const struct cli
     return best;
 }
 
-struct upstream *reads_choose(struct upstream *owner, const struct client *c) {
+/* Whom to ask for a read that `owner` is primary for. */
+static struct upstream *reads_choose(struct upstream *owner, const struct client *c) {
     enum read_policy policy = (enum read_policy)owner->thread->conf->read_policy;
     struct choice choice = {.count = 0};
     if (c->flags & CLIENT_READWRITE || c->tracker)

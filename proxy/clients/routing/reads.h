@@ -17,9 +17,6 @@
  * of a key. */
 bool reads_suit_replicas(const struct command_spec *spec);
 
-/* Whom to ask for a read that `owner` is primary for. */
-struct upstream *reads_choose(struct upstream *owner, const struct client *c);
-
 /* The connection for a command that is asked of one server only: of the first that holds the place, or for a
  * read of the first of them that lives. NULL: *asked is down, or NULL: nobody holds it. */
 struct backend *reads_backend(const struct client *c, const struct command_spec *spec, uint32_t place,

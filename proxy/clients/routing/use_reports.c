@@ -6,7 +6,6 @@
 #include "common/commands/keys.h"
 #include "common/metrics/info_text.h"
 #include "common/metrics/use_log.h"
-#include "common/resp/resp_reply.h"
 #include "proxy/servers/backend.h"
 #include "proxy/servers/cursors.h"
 #include <stdlib.h>

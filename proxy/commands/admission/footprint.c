@@ -14,8 +14,6 @@
 #include "proxy/commands/admission/footprint.h"
 #include "commands/command_ids.h"
 #include "common/base/num.h"
-#include "common/commands/across.h"
-#include "common/commands/keys.h"
 #include "proxy/commands/fanout/copies.h"
 #include "proxy/features/pubsub/subscriptions.h"
 #include "proxy/features/transactions/transaction.h"

@@ -30,23 +30,18 @@ struct request *gather_queue(struct client *c, const struct command_spec *spec, 
 }
 
 /* RANDOMKEY is not always of the same shard. */
-static struct merge merge_of(const struct gather *g) {
-    bool random = g->whole->spec->id == CMD_RANDOMKEY;
-    return (struct merge){.spec = g->whole->spec,
-                          .parts = g->parts,
-                          .part_count = g->part_count,
-                          .positions = g->positions,
-                          .begin = random ? thread_random(g->clients->thread) % g->part_count : 0};
-}
-
 void gather_merge(const struct gather *g, struct buf *out) {
-    struct merge m = merge_of(g);
-    merge_replies(&m, out);
+    bool random = g->whole->spec->id == CMD_RANDOMKEY;
+    merge_replies(&(struct merge){.spec = g->whole->spec,
+                                  .parts = g->parts,
+                                  .part_count = g->part_count,
+                                  .positions = g->positions,
+                                  .begin = random ? thread_random(g->clients->thread) % g->part_count : 0},
+                  out);
 }
 
 bool gather_digest(struct gather *g) {
-    struct merge m = merge_of(g);
-    merge_digests(&m, &g->whole->reply);
+    merge_digests(&(struct merge){.parts = g->parts, .part_count = g->part_count}, &g->whole->reply);
     return true;
 }
 

@@ -13,7 +13,8 @@ struct shared_change {
     void *owner;
 };
 
-bool shared_change_applies(const struct client *c, const struct command_spec *spec) {
+/* Whether this command is sent with GUARD SHARE. */
+static bool shared_change_applies(const struct client *c, const struct command_spec *spec) {
     if (spec->id != CMD_ACL_SETUSER && spec->id != CMD_ACL_DELUSER && spec->id != CMD_ACL_SETROLE &&
         spec->id != CMD_ACL_DELROLE && spec->id != CMD_CONFIG_SET)
         return false;

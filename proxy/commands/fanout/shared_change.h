@@ -10,8 +10,6 @@
 
 #include "proxy/commands/fanout/gather.h"
 
-/* Whether this command is sent with GUARD SHARE. It must then wait for the client's earlier requests. */
-bool shared_change_applies(const struct client *c, const struct command_spec *spec);
 /* Used like gather_all_shards, which it falls back to. An option that holds a clear-text password is refused
  * in a deployment that shares, unless `logins_to_primaries` is set. */
 void shared_change_send(struct client *c, const struct command_spec *spec, struct slice text,

@@ -23,7 +23,6 @@
 #include "proxy/ordering/redirect.h"
 #include "proxy/ordering/scripts.h"
 #include "proxy/servers/map/crossings.h"
-#include "proxy/servers/tracking/tracking_conns.h"
 
 #define TRYAGAIN_US      1500000 /* an earlier TRYAGAIN is not about a lock that was waited for */
 #define EXTRA_MS_MAX     3600000

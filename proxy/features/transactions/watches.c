@@ -5,7 +5,6 @@
  * next client could otherwise vouch for a key that has changed. */
 #include "proxy/features/transactions/watches.h"
 #include "common/base/mem.h"
-#include "common/resp/resp_reply.h"
 #include "proxy/clients/private.h"
 #include "proxy/ordering/outage.h"
 #include "proxy/ordering/redirect.h"

@@ -35,13 +35,6 @@ static void map_changed(struct map_listener *l, const struct topology *old, cons
     }
 }
 
-/* An error made by the proxy means that no server replied, so the copy is tried again later. */
-static bool was_answered(struct function_sync *n, const struct request *r) {
-    if (r->reply.len && !(r->flags & REQUEST_FAILED)) return true;
-    n->busy = false;
-    return false;
-}
-
 static void give_up(struct function_sync *n, const struct buf *reply) {
     const struct servers *s = n->servers;
     const char *name = n->shard < s->map->shard_count ? s->map->shards[n->shard].name : NULL;
@@ -52,20 +45,20 @@ static void give_up(struct function_sync *n, const struct buf *reply) {
 
 static void restored(struct request *r) {
     struct function_sync *n = r->owner;
-    if (!was_answered(n, r)) return;
+    n->busy = false;
+    if (r->flags & REQUEST_FAILED) return; /* no server has replied, so the copy is tried again later */
     if (r->reply.ptr[0] == '-') give_up(n, &r->reply);
     clear_pending(n, n->shard);
-    n->busy = false;
 }
 
 static void dumped(struct request *r) {
     struct function_sync *n = r->owner;
     struct servers *s = n->servers;
     struct resp_token payload = resp_first_token(buf_slice(&r->reply));
-    if (!was_answered(n, r)) return;
+    n->busy = false;
+    if (r->flags & REQUEST_FAILED) return;
     if (payload.type != '$' || payload.text.len <= DUMP_EMPTY) {
         clear_pending(n, n->shard); /* there are no functions, as on servers before 7.0 */
-        n->busy = false;
         return;
     }
     struct backend *b = n->pending[n->shard] && !s->thread->closing
