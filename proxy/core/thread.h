@@ -166,6 +166,6 @@ static inline void *list_take_first(struct link *head, size_t offset) {
 }
 /* Takes the owners off the list until it is empty. The loop's body may add and remove any. */
 #define LIST_DRAIN(type, it, head, member)                                                                   \
-    for (type *it; (it = list_take_first(head, offsetof(type, member))) != NULL;)
+    for (type * it; (it = list_take_first(head, offsetof(type, member))) != NULL;)
 
 #endif
