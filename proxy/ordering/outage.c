@@ -1,7 +1,7 @@
 /* See outage.h. */
 #include "proxy/ordering/outage.h"
 #include "proxy/ordering/detour.h"
-#include "proxy/ordering/recovery.h"
+#include "proxy/ordering/old_receipts.h"
 #include "proxy/ordering/wait_for_keys.h"
 #include <sys/param.h>
 
@@ -74,6 +74,12 @@ static bool may_have_run(const struct backend *b, const struct request *r) {
     return request_has_error(r, ERROR_UNCONFIRMED);
 }
 
+/* Whether an inquiry can find out if `r` has run. */
+static bool can_inquire(const struct backend *b, const struct request *r) {
+    if (r->flags & REQUEST_PASSING) return false;
+    return backend_has_sent(b, r) ? b->understands[VERB_SENDER] || old_receipts_cover(b, r) : r->name != NULL;
+}
+
 /* An inquiry goes on after its client has left, because it fences the request, which could otherwise run
  * after the client's own retry. It may also bring an element that has to be put back.
  *
@@ -117,7 +123,7 @@ enum outage_verdict outage_judge(struct thread *t, const struct outage_case *k) 
     if (t->closing) return OUTAGE_FAILS;
     if (k->attempt) {
         if (k->is_repeatable || !may_have_run(k->backend, k->attempt)) return OUTAGE_RESENDS;
-        return recovery_is_possible(k->backend, k->attempt) ? OUTAGE_INQUIRES : OUTAGE_FAILS;
+        return can_inquire(k->backend, k->attempt) ? OUTAGE_INQUIRES : OUTAGE_FAILS;
     }
     enum outage_verdict verdict = judge_wait(t, k);
     return k->cause == OUTAGE_IN_DOUBT && verdict != OUTAGE_FAILS ? OUTAGE_INQUIRES : verdict;

@@ -181,11 +181,6 @@ static void ask(struct thread *t, struct retry *retry) {
 
 /* --- beginning --- */
 
-bool recovery_is_possible(const struct backend *b, const struct request *r) {
-    if (r->flags & REQUEST_PASSING) return false;
-    return backend_has_sent(b, r) ? b->understands[VERB_SENDER] || old_receipts_cover(b, r) : r->name != NULL;
-}
-
 /* Names `r` for the inquiry. Only a lost connection must be fenced: after UNCONFIRMED, the request has
  * already ended at the server. */
 static void give_name(const struct backend *b, struct request *r) {

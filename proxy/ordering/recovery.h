@@ -17,8 +17,6 @@
 bool recovery_may_be_passed(const struct request *r);
 /* For traffic.collects. */
 bool recovery_collects(const struct backend *b, const struct request *r);
-/* Whether an inquiry can find out if `r` has run. `b` has given `r` no reply, or UNCONFIRMED. */
-bool recovery_is_possible(const struct backend *b, const struct request *r);
 
 /* A request to recover. All pointers are borrowed until `done` is called. */
 struct recovery {

@@ -375,6 +375,7 @@ def test_connections_are_reused_and_the_figures_name_what_to_pin(sandbox):
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open("http://127.0.0.1:%d/metrics" % port, timeout=30) as page:
         metrics = page.read().decode()
     assert "torc_proxy_transactions_across_shards_total 401\n" in metrics
+    assert "\ntorc_proxy_transactions_retried_total " in metrics and "\ntorc_proxy_transactions_blocked_total " in metrics
     assert 'torc_proxy_crossing_prefix_transactions{prefix="queue:*",db="0"} 400\n' in metrics
 
 

@@ -358,11 +358,12 @@ static void explain_unknown_command(const struct across *a, struct buf *reply) {
                a->backend->upstream->shard);
 }
 
-/* The wording is that of server/coordination/transaction/links.c. */
+/* A coordinator names that shard in the third word of its error (server/coordination/transaction/links.c). */
 static void note_unreached(struct across *a, const struct buf *reply) {
     if (!exec_errors_has(reply, ERROR_CLUSTERDOWN)) return;
     struct slice rest = error_cause((struct slice){reply->ptr + 1, reply->len - 1});
-    if (!slice_take_prefix(&rest, "CLUSTERDOWN Shard ")) return;
+    for (int i = 0; i < 2; i++)
+        slice_take_until(&rest, ' ');
     buf_clear(&a->unreached);
     buf_append_slice(&a->unreached, slice_take_until(&rest, ' '));
 }
