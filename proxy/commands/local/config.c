@@ -559,10 +559,20 @@ static void spread(struct commands *c, bool remaps) {
     crew_visit_all(c->thread, &reload->call, CREW_COMMANDS, reload_visit, reload_done);
 }
 
+/* The file may have turned TLS on, so there may be no context yet. */
+static void end_tls_changes(struct config_context *config_ctx) {
+    struct conf_error err;
+    if (!tls_end_changes(&config_ctx->options->tls, &err) ||
+        !proxy_options_encrypt(config_ctx->options, &err))
+        log_warning(config_ctx->log, "TLS goes on with the certificates from before: %s", err.text);
+}
+
 /* Returns whether the file has changed. */
 static bool follow_logins(struct config_context *config_ctx) {
     static const char *const names[] = {"server-user",       "server-password", "sentinel-user",
-                                        "sentinel-password", "requirepass",     "requirepass-next"};
+                                        "sentinel-password", "requirepass",     "requirepass-next",
+                                        "server-tls",        "sentinel-tls",    "tls-cert-file",
+                                        "tls-key-file",      "tls-ca-cert-file"};
     const char *path = conf_file(config_ctx->conf);
     struct stat file;
     if (!__atomic_load_n(&config_ctx->is_replaced, __ATOMIC_RELAXED) || path == NULL ||
@@ -578,11 +588,13 @@ static bool follow_logins(struct config_context *config_ctx) {
     proxy_options_register(&options, conf);
     bool is_loaded = conf_load(conf, config_ctx->files, config_ctx->argc, config_ctx->argv, &text);
     if (!is_loaded) log_warning(config_ctx->log, "The logins were not loaded again: %s", buf_cstr(&text));
+    tls_begin_changes(&config_ctx->options->tls);
     for (size_t i = 0; is_loaded && i < CONF_COUNT(names); i++) {
         buf_clear(&text);
         conf_print(conf, names[i], &text);
-        (void)conf_assign(config_ctx->conf, names[i], buf_cstr(&text), &err); /* any text is valid */
+        (void)conf_assign(config_ctx->conf, names[i], buf_cstr(&text), &err); /* the load has checked it */
     }
+    end_tls_changes(config_ctx);
     buf_deinit(&text);
     proxy_options_deinit(&options);
     conf_destroy(&conf);
@@ -623,8 +635,7 @@ static bool take_over(struct commands *c, struct conf *loaded, struct proxy_opti
             log_notice(config_ctx->log, "The option '%s' has changed", option->name);
     }
     conf_take_password_files(config_ctx->conf, loaded);
-    if (!tls_end_changes(&config_ctx->options->tls, &err))
-        log_warning(config_ctx->log, "TLS goes on with the certificates from before: %s", err.text);
+    end_tls_changes(config_ctx);
     config_ctx->options->maxclients = proxy_options_clients(config_ctx->options->maxclients);
     config_ctx->options->map = options->map;
     config_ctx->options->map_was_set = false;

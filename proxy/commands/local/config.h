@@ -34,7 +34,8 @@ void config_reload(struct commands *c);
 bool config_reload_from(struct commands *c, const struct conf_files *files,
                         bool (*is_unused)(const struct commands *c, const char *name));
 /* Now and then: certificates that were renewed go to all threads. A process that was replaced takes no CONFIG
- * SET from operators any more, so it follows the logins in its file, where its successor writes them. */
+ * SET from operators any more, so it follows the logins and certificates in its file, where its successor
+ * writes them. */
 void config_tend(struct commands *c, int64_t now_us);
 
 void config_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc);
