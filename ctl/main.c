@@ -225,9 +225,13 @@ static int run_connected(struct ctl *c, const struct ctl_command *command, int c
 }
 
 static int run(struct ctl *c, const struct ctl_command *command, int count, char **words) {
-    if (command->run == ctl_upgrade && count == 0 && !c->sentinels && !access_find_file(c) &&
-        attachment_exists())
+    if (command->run == ctl_upgrade && !c->sentinels && !access_find_file(c) && attachment_exists()) {
+        if (count) {
+            ctl_fail("upgrade", "on this machine it upgrades only the local proxy, and takes no options");
+            return CTL_USAGE;
+        }
         command = find_command("attach");
+    }
     if (!ctl_link_init(&c->link)) return ctl_fail("cannot start the I/O engine", c->link.why);
     int code = find_deployment(c, command) ? run_connected(c, command, count, words)
                                            : ctl_fail(command->name, c->error);

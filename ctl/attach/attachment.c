@@ -192,11 +192,12 @@ struct address attachment_address(const struct attachment *a) {
                         (unsigned)strtoul(setting_or(a, ATTACHMENT_PORT, DEFAULT_PORT), NULL, 10));
 }
 
-/* Any local user may connect to the socket, as to a port on loopback. */
+/* Some libraries take `localhost` for ::1. Any local user may connect to the socket, as to a port on
+ * loopback. */
 static void add_options(const struct attachment *a, struct deployment_options *out) {
     const char *socket = a->settings[ATTACHMENT_SOCKET];
     deployment_options_add(out, "sentinels", a->settings[ATTACHMENT_SENTINELS], 0);
-    deployment_options_add(out, "bind", setting_or(a, ATTACHMENT_BIND, DEFAULT_HOST), 0);
+    deployment_options_add(out, "bind", setting_or(a, ATTACHMENT_BIND, DEFAULT_HOST " -::1"), 0);
     deployment_options_add(out, "port", socket ? "0" : setting_or(a, ATTACHMENT_PORT, DEFAULT_PORT), 0);
     if (socket) {
         deployment_options_add(out, "unixsocket", socket, 0);

@@ -31,13 +31,17 @@ static void take_logins(struct ctl *c) {
 
 static void take_addresses(struct ctl *c) {
     struct attachment *a = c->attachment;
-    struct tls_conf *tls = &c->link.tls.conf;
     struct record known = {0};
     access_recall_of_proxy(c->link.io, a->machine.folder, &known);
     list_sentinels(a, &known);
     c->sentinels = a->sentinels.ptr;
     c->deployment_id = known.deployment;
     record_deinit(&known);
+}
+
+static void take_certificates(struct ctl *c) {
+    const struct attachment *a = c->attachment;
+    struct tls_conf *tls = &c->link.tls.conf;
     c->link.use_tls = a->settings[ATTACHMENT_TLS] != NULL;
     tls->ca_file = a->settings[ATTACHMENT_CACERT];
     tls->client_cert_file = a->settings[ATTACHMENT_CERT];
@@ -48,6 +52,7 @@ bool contact_open(struct ctl *c) {
     if (!attachment_open(c, NULL, false) || !attachment_derive(c->attachment)) return false;
     struct deployment *d = &c->attachment->deployment;
     take_addresses(c);
+    if (!c->link.use_tls) take_certificates(c);
     if (c->link.login.password && c->link.login.password != getenv("REDISCLI_AUTH")) return true;
     d->sends_last_password = true;
     take_logins(c);
@@ -142,6 +147,7 @@ bool contact_try(struct ctl *c, struct view *v, struct buf *silence) {
     struct address address;
     bool has_obstacle = false;
     take_addresses(c);
+    take_certificates(c);
     c->attachment->deployment.sends_last_password = true;
     if (!has_usable_certificates(c)) return false;
     for (const char *rest = c->sentinels; ctl_next_item(&rest, at, sizeof(at));)

@@ -52,8 +52,9 @@ bool local_proxy_render(struct ctl *c, struct buf *out) {
 bool local_proxy_has_free_address(struct ctl *c) {
     const struct attachment *a = c->attachment;
     const char *socket = a->settings[ATTACHMENT_SOCKET];
-    const char *host = socket ? socket : deployment_option(&a->deployment, PROCESS_PROXY, "bind");
     struct address at = attachment_address(a);
+    const char *host =
+        socket || a->settings[ATTACHMENT_BIND] == NULL ? at.host : a->settings[ATTACHMENT_BIND];
     struct io_addr address;
     int pid;
     if (io_addr_resolve(&address, host, at.port) != 0)
@@ -211,5 +212,11 @@ void local_proxy_check(struct ctl *c, const struct record *r, struct findings *o
     init_link(c, &link);
     proxy_probe_run(&link, r, &logins, &probe, 1);
     describe_failure(&probe, out);
+    if (probe.outcome == PROBE_SERVES && ask_state(c, &link) == STATE_OUTDATED) {
+        findings_add(out, FINDING_NOTICE, NULL,
+                     "The local proxy %s does not run the installed release or options yet.",
+                     probe.address.text);
+        findings_fix(out, "Run 'torc-ctl attach' on this machine.");
+    }
     ctl_link_deinit(&link);
 }

@@ -14,7 +14,7 @@ bool local_proxy_has_free_address(struct ctl *c);
 bool local_proxy_run(struct ctl *c, struct slice configuration);
 /* Call it once the proxy serves. It waits for a restart that the deployment's options have caused. */
 bool local_proxy_settle(struct ctl *c);
-/* Adds a finding unless it serves all shards of the record. */
+/* Adds a problem unless it serves all shards of the record, and a notice if it needs a restart. */
 void local_proxy_check(struct ctl *c, const struct record *r, struct findings *out);
 
 #endif

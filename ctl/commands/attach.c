@@ -209,9 +209,9 @@ static int report(struct ctl *c, const struct record *r, struct buf *silence) {
     CTL_WAIT(w, &c->link, CTL_WAIT_BRIEF_MS) {
         findings_deinit(&found);
         local_proxy_check(c, r, &found);
-        if (found.count == 0) break;
+        if (found.problem_count == 0) break;
     }
-    bool is_ready = r->group_count && found.count == 0;
+    bool is_ready = r->group_count && found.problem_count == 0;
     if (is_ready)
         buf_printf(&text, "Ready. Applications on this machine connect to %s.",
                    attachment_address(c->attachment).text);

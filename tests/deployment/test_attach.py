@@ -1,5 +1,8 @@
 """`torc-ctl attach` gives an application's machine its own proxy, and keeps it through its whole life."""
+import contextlib
+import os
 import pathlib
+import signal
 import socket
 import stat
 import time
@@ -7,7 +10,7 @@ import time
 import pytest
 import redis
 
-from lib import Certificates, wait_until
+from lib import Certificates, succeeds, wait_until
 from lib.file_deployment import FileDeployment
 from lib.local_proxy import LocalProxy
 
@@ -28,6 +31,12 @@ class Session:
     def __call__(self, *words):
         self.connection.send_command(*words)
         return self.connection.read_response()
+
+    def option(self, name):
+        """None while the shards cannot be asked."""
+        with contextlib.suppress(redis.ResponseError):
+            return self("CONFIG", "GET", name)[1].decode()
+        return None
 
     def assert_served(self):
         assert (self("SET", "session", 1), self("CLIENT", "ID")) == (b"OK", self.id)
@@ -50,6 +59,9 @@ def test_life(sandbox):
     session.assert_served()
     assert local.pid() == pid and d[0].host in local.ctl("status")
     local.ctl("check", "--ignore-placement")
+    assert "only the local proxy" in local.ctl("upgrade", "--force", status=2)
+    os.kill(pid, signal.SIGKILL)
+    wait_until(lambda: succeeds(local.client().get, "key"), "the parent has started the proxy again")
 
     local.stop()
     assert "The local proxy 127.0.0.1:%d does not answer" % local.port in local.ctl("check", status=1)
@@ -83,22 +95,33 @@ def test_mistakes_are_refused_before_anything_is_written(sandbox):
 
 
 def test_tls_ends_at_the_local_proxy(sandbox):
+    """It is turned on under a running proxy, and under a former one that still has a client."""
     ours, others = (Certificates(sandbox.folder / name, "ec") for name in ("ours", "others"))
-    _, local = start(sandbox, tls={"cert-file": ours.path("node.crt"), "key-file": ours.path("node.key"),
-                                   "ca-cert-file": ours.path("ca.crt")})
+    d, local = start(sandbox)
+    local.install(sandbox.build)
+    local.start()
+    sessions = [Session(local)]
+    local.install(sandbox.build)
+    local.ctl("attach")
+    sessions.append(Session(local))
+    d.down()
+    d.settings["tls"] = {"cert-file": ours.path("node.crt"), "key-file": ours.path("node.key"), "ca-cert-file": ours.path("ca.crt")}
+    d.write()
+    d.up()
 
-    def tls(trusted, own):
-        return local.arguments("--tls", "--cacert", trusted.path("ca.crt"), "--cert", own.path("node.crt"), "--key", own.path("node.key"))
+    def tls(trusted, own, name="node"):
+        return "attach", "--tls", "--cacert", trusted.path("ca.crt"), "--cert", own.path(name + ".crt"), "--key", own.path(name + ".key")
 
-    assert "uses TLS. Add --tls" in local.ctl(*local.arguments(), status=1)
-    for words in tls(others, ours), tls(ours, others), local.arguments("--tls", "--cacert", ours.path("ca.crt")):
+    assert "uses TLS. Add --tls" in local.ctl("attach", status=1)
+    for words in tls(others, ours), tls(ours, others), tls(ours, ours)[:4]:
         assert "TLS with the sentinel" in local.ctl(*words, status=1)
-    assert "Ready." in local.start(*tls(ours, ours))
-    session = Session(local)
+    assert "missing.crt" in local.ctl(*tls(ours, ours, "missing"), status=1)
     ours.issue("next")
-    local.ctl("attach", "--tls", "--cert", ours.path("next.crt"), "--key", ours.path("next.key"))
-    session.assert_served()
-    assert session("CONFIG", "GET", "tls-cert-file")[1].endswith(b"next.crt")
+    for name in "node", "next":
+        assert "Ready." in local.ctl(*tls(ours, ours, name))
+        for session in sessions:
+            wait_until(lambda: session.option("tls-cert-file") == ours.path(name + ".crt"), "the process has the certificate")
+            session.assert_served()
     local.ctl("check", "--ignore-placement")
 
 
@@ -114,6 +137,7 @@ def test_upgrades_close_no_client(sandbox, address):
         sessions.append(Session(local))
         pid = local.pid()
         local.install(sandbox.build)
+        assert "does not run the installed release" in local.ctl("check", "--ignore-placement")
         assert "Restarted the proxy" in local.ctl(command)
         wait_until(lambda: local.pid() not in (pid, None), "the new process has written its id")
         assert local.client().info("server")["process_id"] == local.pid()
@@ -210,7 +234,7 @@ def test_options_and_users_follow_the_deployment(sandbox):
     d[0].ctl("--yes", "apply")
     wait_until(lambda: differences() == {"threads": "1", "timeout": "0"}, "a new process follows")
     session.assert_served()
-    assert session("CONFIG", "GET", "strict-order")[1] == b"yes"
+    assert session.option("strict-order") == "yes"
 
     local.stop()
     d.down()
