@@ -129,6 +129,7 @@ class Container(Node):
         # The outer namespace ends everything when unshare is killed, whichever user the container has changed to.
         words = [*self.machine.prefix(), "unshare", "--pid", "--mount-proc", "--kill-child", "bwrap", "--unshare-pid", "--as-pid-1",
                  "--ro-bind", "/usr", "/usr", "--proc", "/proc", "--dev", "/dev", "--perms", "1777", "--dir", "/tmp",
+                 "--perms", "1777", "--tmpfs", "/dev/shm",
                  "--tmpfs", "/usr/local", "--ro-bind", self.image.programs, "/usr/local/sbin",
                  "--ro-bind", self.image.scripts, IMAGE["COPY"].split()[1],
                  "--ro-bind", self.image.shell, os.path.realpath("/bin/sh"), "--chdir", IMAGE["WORKDIR"], "--clearenv"]
