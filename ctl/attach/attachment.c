@@ -46,11 +46,8 @@ static char *copy_text(const char *text) {
 
 /* A container may run as a user that cannot write the volume. Every container has a /dev/shm. */
 static const char *own_folder(char out[PATH_MAX]) {
-    const char *volume = image_volume();
-    snprintf(out, PATH_MAX, "%s/" OWN_FOLDER_NAME,
-             volume == NULL              ? "."
-             : access(volume, W_OK) == 0 ? volume
-                                         : "/dev/shm");
+    const char *volume = image_volume(), *parent = volume && access(volume, W_OK) != 0 ? "/dev/shm" : volume;
+    snprintf(out, PATH_MAX, "%s%s" OWN_FOLDER_NAME, parent ? parent : "", parent ? "/" : "");
     return out;
 }
 

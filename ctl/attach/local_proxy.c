@@ -49,6 +49,16 @@ bool local_proxy_render(struct ctl *c, struct buf *out) {
             ctl_error(c, "the proxy would not start with these options:\n%s", output));
 }
 
+/* systemd makes the folder of a unit's socket. */
+static bool may_make_socket(struct ctl *c, const char *path) {
+    char folder[PATH_MAX];
+    snprintf(folder, sizeof(folder), "%.*s", (int)(strrchr(path, '/') + 1 - path), path);
+    if (access(path, F_OK) == 0 && !address_is_socket(path))
+        return ctl_error(c, "%s exists, and is no socket. Give --socket another path", path);
+    return c->attachment->uses_units || access(folder, W_OK) == 0 ||
+           ctl_error(c, "cannot make a socket in %s: %s", folder, strerror(errno));
+}
+
 bool local_proxy_has_free_address(struct ctl *c) {
     const struct attachment *a = c->attachment;
     const char *socket = a->settings[ATTACHMENT_SOCKET];
@@ -60,12 +70,14 @@ bool local_proxy_has_free_address(struct ctl *c) {
     if (io_addr_resolve(&address, host, at.port) != 0)
         return ctl_error(
             c, socket ? "the path %s is too long for a socket" : "%s is no address of this machine", host);
+    if (socket && !may_make_socket(c, socket)) return false;
     int error = socket ? (io_unix_lives(&address, &pid) ? EADDRINUSE : 0) : io_listen_check(&address);
     if (error == EADDRINUSE)
         return ctl_error(
             c, "another process listens on %s. Stop it, or choose another address with --port or --socket",
             at.text);
-    return error != EADDRNOTAVAIL || ctl_error(c, "%s is no address of this machine", host);
+    return error == 0 ||
+           ctl_error(c, "cannot listen on %s (%s). Correct --bind or --port", at.text, strerror(error));
 }
 
 /* The deployment's options come first, so that this machine's lines override them. */

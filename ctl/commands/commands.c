@@ -35,7 +35,8 @@ const struct ctl_command ctl_commands[] = {
      "attach\tapply changed passwords, certificates or a new release, without closing a client\n"
      "  [--port number] [--bind address]\twhere the proxy listens; the default is 127.0.0.1:6379\n"
      "  [--socket path]\ta Unix socket instead\n"
-     "  [--sentinel-password-file file]\tas in the deployment file, beside --password-file\n"
+     "  [--password-file file]\ta copy of the deployment's; for TLS, add --tls, --cacert, --cert and --key\n"
+     "  [--sentinel-password-file file]\tif the deployment file has that key\n"
      "  [--proxy-password-file file]\tlikewise\n"
      "  [--site name] [--config file]\tthis machine's site; further lines as in proxy.conf\n"
      "  [--foreground] [--folder path]\trun the proxy as a child, even under systemd; the folder for that\n"},

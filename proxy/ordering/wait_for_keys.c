@@ -79,8 +79,6 @@ bool wait_for_keys_insists(const struct client *c, struct slice text, const stru
 bool wait_for_keys_names(const struct client *c, const struct command_words *command) {
     struct survey s = {c, .is_awaited = proxy_settings_await(c->thread->conf, SLICE(""))};
     survey_command(&s, command, 0);
-    for (int i = 1; command->spec->route_kind == ROUTE_KIND_SUBSCRIPTION && i < command->argc; i++)
-        s.is_awaited |= proxy_settings_await(c->thread->conf, command->argv[i]);
     return s.is_awaited;
 }
 

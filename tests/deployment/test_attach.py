@@ -88,6 +88,8 @@ def test_mistakes_are_refused_before_anything_is_written(sandbox):
                           ([server, "--password-file", "password"], "is not a sentinel"),
                           ([sentinel, "-f", d[0].file], "'torc-ctl up' runs its proxy")]:
         assert advice in local.ctl("attach", "--port", local.port, *words, status=1)
+    for path, advice in ("password", "is no socket"), ("missing/socket", "cannot make a socket"), ("s" * 200, "too long"):
+        assert advice in local.ctl("attach", sentinel, "--socket", path, status=1)
     for words in [sentinel, "-a", d.password], [sentinel, "--port", 0], [sentinel, "--port", 1, "--socket", "s"], ["127.0.0.2:port"]:
         assert d.password not in local.ctl("attach", *words, status=2)
     assert "dry run" in local.ctl(*local.arguments("--dry-run"))
@@ -127,7 +129,7 @@ def test_tls_ends_at_the_local_proxy(sandbox):
 
 @pytest.mark.parametrize("address", ["port", "socket"])
 def test_upgrades_close_no_client(sandbox, address):
-    d, local = start(sandbox)
+    _, local = start(sandbox)
     path = local.home / "s"
     local.install(sandbox.build)
     local.socket = path if address == "socket" else None
@@ -291,3 +293,13 @@ def test_all_machines_are_replaced(sandbox):
     d[3].ctl("--yes", "failover", next(line[1] for line in d.record(3) if line[0] == "group"))
     assert local.client().get("session") == b"1"
     local.ctl("check")
+
+
+def test_former_release_of_the_deployment(sandbox, sixth_release):
+    """After a rollback, the local proxy stays as it is."""
+    d = FileDeployment(sandbox, machines=1)
+    older = sandbox.spawn("ctl", pathlib.Path(sixth_release) / "torc-ctl", *d[0].command("up", "--detach")[1:])
+    assert older.wait() == 0, older.log()
+    local = LocalProxy(d)
+    assert "Ready." in local.start() and local.client().set("key", "value")
+    local.ctl("check", "--ignore-placement")

@@ -50,7 +50,7 @@ def test_life_of_a_local_proxy(sandbox, prepared):
     assert "Restarted" not in application.run(attach + again) and application.proxy_pid() == pid
 
     # The worker's connection outlives an upgrade, and a change to a socket.
-    application.run("(%sBLPOP jobs 0 > /root/job 2>&1 &)" % CLI)
+    application.run("(%sBLPOP jobs 0 > /srv/job 2>&1 &)" % CLI)
     application.tree.wait_for(CLI + "CLIENT LIST | grep cmd=blpop")
     assert "Run 'torc-ctl attach'" in application.run(INSTALL)
     assert "Restarted the proxy" in application.run("torc-ctl upgrade")
@@ -59,16 +59,16 @@ def test_life_of_a_local_proxy(sandbox, prepared):
     application.run("torc-ctl attach --socket /run/torc/proxy.sock")
     by_socket = "setpriv --reuid nobody --regid nogroup --clear-groups env %s-s /run/torc/proxy.sock " % CLI
     application.run(by_socket + "RPUSH jobs first")
-    application.tree.wait_for("grep -x first /root/job")
+    application.tree.wait_for("grep -x first /srv/job")
     assert application.run("systemctl show --value -p NRestarts torc-proxy@attach") == "0"
 
     torc.run("torc-ctl down")
     application.reboot()
-    application.run("(%sINCR rq:waited > /root/job 2>&1 &)" % by_socket)
+    application.run("(%sINCR rq:waited > /srv/job 2>&1 &)" % by_socket)
     application.tree.wait_for(by_socket + "CLIENT LIST | grep cmd=incr")
     assert "is not ready" in application.run(again)
     torc.run("torc-ctl up")
-    application.tree.wait_for("grep -x 1 /root/job")
+    application.tree.wait_for("grep -x 1 /srv/job")
 
     assert "Ready." in application.run("rm -r /var/lib/torc/local-proxy; " + again)
     application.run("systemctl kill --signal=KILL torc-proxy@attach")
