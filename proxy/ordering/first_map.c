@@ -9,7 +9,8 @@
 static bool needs_shard(const struct command_spec *spec) {
     if (spec->route == ROUTE_LOCAL || spec->route == ROUTE_REFUSED || spec->flags & COMMAND_ADMIN)
         return false;
-    return spec->route != ROUTE_PRIVATE || spec->key_spec_count || spec->route_kind == ROUTE_KIND_SUBSCRIPTION;
+    return spec->route != ROUTE_PRIVATE || spec->key_spec_count ||
+           spec->route_kind == ROUTE_KIND_SUBSCRIPTION;
 }
 
 /* In milliseconds; 0: none. -1: the command does not block. */
