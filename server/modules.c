@@ -256,10 +256,14 @@ void modules_collect(struct modules *modules) {
         collect_steps(modules, stage);
     if (modules->deadlines == NULL)
         modules->deadlines = mem_zalloc((modules->count + 1) * sizeof(*modules->deadlines));
+    if (modules->ticks == NULL) modules->ticks = mem_zalloc((modules->count + 1) * sizeof(*modules->ticks));
     struct module_deadline *next = modules->deadlines;
+    struct module_ticks *ticks = modules->ticks;
     MODULES_FOR(m, modules) {
         if (m->module->next_due_us && is_in_use(m))
             *next++ = (struct module_deadline){m->module->next_due_us, m->self};
+        if (m->module->needs_ticks && is_in_use(m))
+            *ticks++ = (struct module_ticks){m->module->needs_ticks, m->self};
     }
     modules->more_are_in_use = false;
 }
@@ -280,9 +284,8 @@ void server_register_modules(struct server *s) {
 /* --- turns --- */
 
 bool modules_need_ticks(const struct modules *modules) {
-    MODULES_FOR(m, modules) {
-        if (m->module->needs_ticks && is_in_use(m) && m->module->needs_ticks(m->self)) return true;
-    }
+    for (const struct module_ticks *t = modules->ticks; t->needed; t++)
+        if (t->needed(t->self)) return true;
     return false;
 }
 
@@ -307,5 +310,6 @@ void modules_deinit(struct modules *modules) {
     for (enum module_stage stage = 0; stage < MODULE_STAGES; stage++)
         mem_free(modules->steps[stage]);
     mem_free(modules->deadlines);
+    mem_free(modules->ticks);
     mem_free(modules->list);
 }

@@ -72,6 +72,10 @@ struct modules {
         int64_t (*next_due_us)(void *self, const struct loop *loop);
         void *self;
     } * deadlines;
+    struct module_ticks {
+        bool (*needed)(void *self);
+        void *self;
+    } * ticks;
 };
 
 struct server {

@@ -74,6 +74,7 @@ uint64_t commit_gate_position_of(const struct commit_gate *gate, uint64_t hash) 
 }
 
 void commit_gate_saw(struct commit_gate *gate, struct session *s, uint64_t hash) {
+    if (gate->last <= gate->safe) return; /* the key's cell would be a cache miss */
     wait_for(gate, s, commit_gate_position_of(gate, hash));
 }
 

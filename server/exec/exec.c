@@ -53,7 +53,6 @@ struct exec *exec_create(struct keyspace *ks, const struct exec_conf *conf) {
     ks->tables_freed_owner = &x->prefetcher;
     yield_init(&x->yield);
     members_init(x);
-    hooks_init(&x->hooks);
     checks_add_hooks(x);
     pause_add_hook(x);
     order_start(x);

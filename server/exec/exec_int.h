@@ -42,7 +42,6 @@ struct pause {
 struct hook_entry {
     struct exec_hook hook; /* its rank is HOOK_NONE while the place is free */
     struct wait_queue held;
-    struct link switched;  /* on the list of that name, or on none */
     bool skipped_blocked;  /* a blocked command was not tried again because of it */
     int64_t held_since_ms; /* when it first held a session, since its last release; 0: it has not */
 };
@@ -55,10 +54,17 @@ struct hooks {
     struct hook_set by_command[CMD_COUNT];
     struct hook_set unlimited; /* have an `admit` for all sessions and commands */
     struct hook_set always;    /* have no `active` */
-    struct link switched;      /* the entries whose `active` is asked at each look */
     struct hook_set gates, holds, see_woken, see_replayed, hold_blocked;
     struct hook_set holding; /* may have held sessions or skipped commands */
     struct hook_set observers[EXEC_EVENTS];
+    /* The hooks whose `active` is asked at each look. These copies fill a sixth of their entries' cache
+     * lines. */
+    unsigned switch_count;
+    struct hook_switch {
+        bool (*active)(void *owner);
+        void *owner;
+        enum hook_rank rank;
+    } switches[HOOK_RANKS];
     struct hook_entry by_rank[HOOK_RANKS];
 };
 
@@ -185,7 +191,6 @@ static inline void exec_end_run(struct exec *x) {
 }
 
 /* --- hooks.c --- */
-void hooks_init(struct hooks *h);
 /* Looks up which hooks are active. */
 void exec_look_at_switches(struct exec *x);
 void hooks_notify(const struct exec *x, enum exec_event event, const struct call *call);

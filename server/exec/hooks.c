@@ -11,10 +11,6 @@
 
 /* --- adding and removing --- */
 
-void hooks_init(struct hooks *h) {
-    list_init(&h->switched);
-}
-
 static void update_session_sets(struct hooks *h, const struct exec_hook *hook, bool present) {
     h->session_flags = 0;
     for (unsigned bit = 0; bit < 64; bit++) {
@@ -49,6 +45,15 @@ static bool is_switched(const struct hooks *h, const struct exec_hook *hook) {
     return hook->active && (observes || hook_set_has(h->unlimited, hook->rank));
 }
 
+static void list_switches(struct hooks *h) {
+    h->switch_count = 0;
+    for (enum hook_rank rank = 0; rank < HOOK_RANKS; rank++) {
+        const struct exec_hook *hook = &h->by_rank[rank].hook;
+        if (is_switched(h, hook))
+            h->switches[h->switch_count++] = (struct hook_switch){hook->active, hook->owner, rank};
+    }
+}
+
 void exec_add_hook(struct exec *x, const struct exec_hook *hook) {
     must(hook->rank > HOOK_NONE && hook->rank < HOOK_RANKS);
     must(!(hook->sessions && hook->commands) && (hook->admit || !(hook->sessions || hook->commands)));
@@ -57,9 +62,8 @@ void exec_add_hook(struct exec *x, const struct exec_hook *hook) {
     struct hook_entry *entry = &x->hooks.by_rank[hook->rank];
     if (entry->hook.rank != HOOK_NONE) panic("two hooks have the rank %d", hook->rank);
     *entry = (struct hook_entry){.hook = *hook};
-    list_init(&entry->switched);
     update_sets(&x->hooks, hook, true);
-    if (is_switched(&x->hooks, hook)) list_append(&x->hooks.switched, &entry->switched);
+    list_switches(&x->hooks);
     if (hook->on[EXEC_SAMPLED]) x->sample_in = HOT_KEYS_EVERY;
 }
 
@@ -67,8 +71,8 @@ void exec_remove_hook(struct exec *x, enum hook_rank rank) {
     struct hook_entry *entry = &x->hooks.by_rank[rank];
     must(rank != HOOK_NONE && entry->hook.rank == rank);
     update_sets(&x->hooks, &entry->hook, false);
-    list_remove(&entry->switched);
     entry->hook = (struct exec_hook){0};
+    list_switches(&x->hooks);
     hold_release(x, rank);
 }
 
@@ -104,10 +108,8 @@ static void look_at_observers(struct exec *x, struct hook_set active) {
 void exec_look_at_switches(struct exec *x) {
     struct hooks *h = &x->hooks;
     struct hook_set active = h->always;
-    for (const struct link *at = h->switched.next; at != &h->switched; at = at->next) {
-        const struct exec_hook *hook = &LIST_OWNER(at, const struct hook_entry, switched)->hook;
-        if (unlikely(hook->active(hook->owner))) hook_set_put(&active, hook->rank, true);
-    }
+    for (const struct hook_switch *s = h->switches; s < h->switches + h->switch_count; s++)
+        if (unlikely(s->active(s->owner))) hook_set_put(&active, s->rank, true);
     h->for_all = hook_set_intersection(active, h->unlimited);
     look_at_observers(x, active);
 }
