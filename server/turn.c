@@ -244,7 +244,7 @@ bool server_turn(struct server *s) {
         turn_io_at_rest(s, patience_us(s));
     else
         io_turn(s->io, patience_us(s));
-    loop_turn_begin(&s->loop);
+    loop_turn_begin(&s->loop, s->io);
     if (loop_turn_is_over(&s->loop) && !s->closing) {
         loop_turn_end(&s->loop);
         return true;

@@ -212,8 +212,10 @@ struct io {
     void *engine;       /* the engine's own */
     struct io_shm *shm; /* NULL until a stream is to use shared memory */
     int64_t now_us, wall_us;
-    uint32_t turn; /* number of this turn, wraps */
-    int callbacks; /* in this turn */
+    uint32_t turn;              /* number of this turn, wraps */
+    int callbacks;              /* in this turn */
+    int64_t woke_us;            /* when its wait ended */
+    uint64_t bytes_before_turn; /* sent and received */
     bool in_turn;
     struct io_bufs bufs;
     struct io_config config;

@@ -1,9 +1,10 @@
 /* A turn is measured in CPU time of the thread, since a virtual machine may lose milliseconds to its
  * neighbours: one reading of the thread's clock per turn, the end of one being the begin of the next. What
  * io_turn submits counts to the turn that follows. The reading is a system call, which can take more than a
- * microsecond, so short turns go without: those that end within CPU_GRAIN_US of the last reading count to the
- * next turn, as far as that one took so long by the wall's clock. Where io may have taken long, the thread's
- * clock is read once more: that is taken off what requests get; and a very long one is a turn by itself.
+ * microsecond, so short turns go without: it comes when those since the last one can have taken CPU_GRAIN_US.
+ * They count to that turn, as far as it can have taken so long itself. Where io may have taken long, the
+ * thread's clock is read once more: that is taken off what requests get; and a very long one is a turn by
+ * itself. Sleep does not count for either (`io_busy_us_max`), so most lone requests have no reading.
  *
  * Urgent background work (somebody, or memory, waits for it) shares the thread with requests: as long as they
  * took, within bounds that keep the turn below 5 ms, so that ten million keys that die together neither stall
@@ -35,6 +36,7 @@
 #include "common/base/list.h"
 #include "common/base/num.h"
 #include "common/base/run_samples.h"
+#include "common/io/io_busy.h"
 #include "common/metrics/latency.h"
 #include "server/exec/exec.h"
 #include "server/keyspace/background/compactor.h"
@@ -78,7 +80,7 @@ void loop_init(struct loop *loop, struct keyspace *ks, struct exec *exec, struct
     loop->stats.turn_max_command = "";
     if (!measured) return;
     loop->cpu_us = clock_thread_cpu_us();
-    loop->cpu_read_us = loop->ended_us = clock_monotonic_us();
+    loop->ended_us = clock_monotonic_us();
 }
 
 static int64_t at_most(int64_t value, int64_t max) {
@@ -89,15 +91,15 @@ int loop_share_percent(const struct loop *loop, int percent) {
     return (int)num_clamp(percent * loop->core_percent / 100, 1, 99);
 }
 
-void loop_turn_begin(struct loop *loop) {
+void loop_turn_begin(struct loop *loop, const struct io *io) {
     loop->background = NULL;
     loop->background_us = 0;
     exec_turn_begin(loop->exec);
     loop->commands = *loop->executed;
     if (!loop->measured) return;
     loop->began_us = clock_monotonic_us();
-    /* Sleeping took time, too, but no CPU time. */
-    int64_t io_us = loop->began_us - loop->ended_us;
+    int64_t io_us = loop->io_us_max =
+        at_most(loop->began_us - loop->ended_us, io_busy_us_max(io, loop->began_us));
     loop->io_us = io_us >= IO_NOTICED_US ? at_most(clock_thread_cpu_us() - loop->cpu_us, io_us) : 0;
     loop->over = loop->io_alone = loop->io_us > LATE_US && !loop->io_alone;
 }
@@ -145,13 +147,14 @@ void loop_turn_end(struct loop *loop) {
     if (wall_us > st->turn_max_usec) st->turn_max_usec = wall_us;
     uint64_t commands = *loop->executed - loop->commands;
     if (commands > st->turn_commands_max && commands <= INT64_MAX) st->turn_commands_max = commands;
-    int64_t with_io_us = now_us - loop->ended_us;
+    int64_t with_io_us = loop->io_us_max + wall;
     loop->ended_us = now_us;
-    if (now_us - loop->cpu_read_us < CPU_GRAIN_US) return;
+    loop->unread_us += with_io_us;
+    if (loop->unread_us < CPU_GRAIN_US) return;
     int64_t cpu_us = clock_thread_cpu_us();
     uint64_t cpu = (uint64_t)at_most(cpu_us - loop->cpu_us, with_io_us);
     loop->cpu_us = cpu_us;
-    loop->cpu_read_us = now_us;
+    loop->unread_us = 0;
     st->turns_over_5ms += cpu > LONG_TURN_US;
     if (cpu <= st->turn_max_cpu_usec) return;
     st->turn_max_cpu_usec = cpu;

@@ -10,6 +10,7 @@
 
 struct compactor;
 struct exec;
+struct io;
 struct keyspace;
 struct run_samples;
 
@@ -36,14 +37,16 @@ struct loop {
     struct share compaction;
     int core_percent;            /* of one core that the CPU quota allows; the memory watch updates it */
     struct run_samples *samples; /* borrowed: of this thread, when somebody asked for them */
-    int64_t cpu_us, cpu_read_us; /* the thread's CPU time when it was last read, and when that was */
-    int64_t ended_us, began_us;  /* the turn before this one, and this one */
-    int64_t io_us;               /* CPU time that io_turn took before it, where that is much */
-    bool io_alone;               /* that was so long that the turn ends with it */
-    bool over;                   /* the turn is late: its next stage is the next turn's first */
-    enum loop_stage first;       /* with which the turn begins, or the next one if this is over */
-    uint64_t commands;           /* executed, at the begin of the turn */
-    const uint64_t *executed;    /* borrowed: so far */
+    int64_t cpu_us,
+        unread_us; /* the thread's CPU time when it was last read; the most that it has used since */
+    int64_t ended_us, began_us; /* the turn before this one, and this one */
+    int64_t io_us;              /* CPU time that io_turn took before it, where that is much */
+    int64_t io_us_max;          /* the most that it can have taken */
+    bool io_alone;              /* that was so long that the turn ends with it */
+    bool over;                  /* the turn is late: its next stage is the next turn's first */
+    enum loop_stage first;      /* with which the turn begins, or the next one if this is over */
+    uint64_t commands;          /* executed, at the begin of the turn */
+    const uint64_t *executed;   /* borrowed: so far */
     struct rate turns_rate, usec_rate;
     const char *background; /* the kind of background work that the turn spent longest on, or NULL */
     int64_t background_us;
@@ -64,7 +67,7 @@ void loop_init(struct loop *loop, struct keyspace *ks, struct exec *exec, struct
 /* The percentage of the time for background work that asks for `percent` of what the thread may use. */
 int loop_share_percent(const struct loop *loop, int percent);
 /* After io_turn returned, and right before it is called again. */
-void loop_turn_begin(struct loop *loop);
+void loop_turn_begin(struct loop *loop, const struct io *io);
 void loop_turn_end(struct loop *loop);
 /* Whether the turn does this now. A late one is over before its next stage, with which the next turn begins:
  * then nothing but io comes before it, so each stage gets on however slow the others are. */

@@ -1,5 +1,6 @@
 /* The loop without sockets: engines, timers, wake-ups, signals, jobs, files. */
 #include "common/base/mem.h"
+#include "common/io/io_busy.h"
 #include "common/io/io_int.h"
 #include "tests/unit/io/io_fixture.h"
 #include <errno.h>
@@ -504,12 +505,25 @@ static void a_loop_waits_for_its_writes(void **state) {
     fclose(file);
 }
 
+/* Otherwise a server would ask the kernel for its CPU time twice for each lone request. */
+static void sleep_does_not_count_as_busy(void **state) {
+    struct io *io = fixture_io(state, NULL);
+    io_turn(io, 2000);
+    int64_t woke_us = io_now_us(io);
+    assert_in_range(io_busy_us_max(io, woke_us), 1, 50);
+    assert_in_range(io_busy_us_max(io, woke_us + 3000), 3001, 3050);
+    io->stats.send_bytes += 1 << 20;
+    assert_true(io_busy_us_max(io, woke_us) > 1000);
+    io_destroy(&io);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_engine_is_chosen_and_says_why),
         cmocka_unit_test(a_clock_set_back_a_little_stands_still),
         cmocka_unit_test(a_refused_io_uring_is_replaced),
         FOR_ENGINES(an_idle_turn_takes_its_time),
+        FOR_ENGINES(sleep_does_not_count_as_busy),
         FOR_ENGINES(timers_fire_in_order_or_not_at_all),
         FOR_ENGINES(a_timer_may_set_itself),
         FOR_ENGINES(other_threads_wake_the_loop),
