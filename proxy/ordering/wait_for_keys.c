@@ -3,7 +3,6 @@
 #include "proxy/ordering/wait_for_keys.h"
 #include "common/commands/keys.h"
 #include "proxy/clients/walk.h"
-#include "proxy/ordering/scripts.h"
 
 struct survey {
     const struct client *client;
@@ -55,7 +54,7 @@ static bool takes(const struct command_spec *spec) {
 /* Only the first key is matched, because most such commands are no worker's, and each pays for it. */
 void wait_for_keys_note_taking(struct client *c, const struct command_words *command) {
     const struct command_spec *spec = command->spec;
-    bool is_script = scripts_runs(spec);
+    bool is_script = spec->flags & COMMAND_SCRIPT_RUNNER;
     if (c->outage.is_worker || c->servers->map->shard_count < 2 || !(is_script || takes(spec))) return;
     struct key_refs keys;
     key_refs_init(&keys);
