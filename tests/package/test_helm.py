@@ -20,6 +20,7 @@ from lib.record import Record
 
 REQUIRED = {"image": "torc", "passwordSecret": "passwords"}
 PASSWORDS = {"password": "for applications", "internal-password": "for $ervers"}
+CTL = ["torc-ctl", "--password-file", "/etc/torc/passwords/internal-password"]
 KEYS = {b"key%d" % i: b"%d" % i for i in range(200)}
 
 
@@ -311,7 +312,7 @@ def test_lost_volumes_are_refilled_but_never_start_an_empty_deployment(release):
     assert [len(release.plane.request("GET", CORE + kind + selector)["items"]) for kind in ("persistentvolumeclaims", "configmaps")] == [9, 1]
     release.upgrade()
     release.assert_shape(2, 3)
-    status = release.pods("sentinel")[0].execute("torc-ctl", "--password-file", "/etc/torc/passwords/internal-password", "status")
+    status = release.pods("sentinel")[0].execute(*CTL, "status")
     assert status.returncode == 0, status.stdout
 
     release.restart_all(loses_volume=True)
@@ -403,7 +404,8 @@ def test_edited_options_take_effect_or_are_refused(release):
     client.mset(KEYS)
     assert "~price$$* " in str(release.pods("server")[0].run("ACL", "LIST"))
     client.execute_command("CONFIG", "SET", "maxmemory", "2gb", "hz", 12, "SHARD")
-    client.execute_command("ACL", "SETUSER", "app", "~more")
+    edit = release.pods("sentinel")[0].execute(*CTL, "--yes", "user", "set", "app", "~more")  # applications may not edit an administrator
+    assert edit.returncode == 0, edit.stdout
 
     for more, step, reason in (({"maxmemory": "1xb"}, "shrink", "must be a memory value"),
                                ({"appendonly": False, "save": ""}, "apply", "neither a replica nor persistence")):
