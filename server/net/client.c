@@ -181,6 +181,7 @@ static const struct resp_chunk *unsent_output(struct session *s) {
 }
 
 const struct session_ops client_session_ops = {.unsent_output = unsent_output,
+                                               .visit_postponed_reads = postponed_visit_reads,
                                                .output_pending = output_pending,
                                                .close = close_session,
                                                .resume = resume,

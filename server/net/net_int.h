@@ -376,6 +376,8 @@ bool postponed_wait_is_long(const struct client *c); /* requires a mark */
 /* Copies the output from the mark up to `end` to `rest`, but postpones the replies that are not safe. */
 void postponed_take(struct client *c, const struct gate_mark *mark, const struct resp_chunk *end,
                     struct resp_writer *rest);
+void postponed_visit_reads(struct session *s,
+                           void (*visit)(struct session *s, uint64_t number, struct slice reply));
 /* Sends the postponed replies that are safe. `error`, if any, replaces those whose wait began by `until_ms`:
  * all of them, or only those that wait for replicas. */
 void postponed_settle(struct net *net, const char *error, int64_t until_ms, bool only_replicas);

@@ -13,6 +13,7 @@
 #include "common/resp/resp_reply.h"
 #include "server/exec/connection_halt.h"
 #include "server/net/net_int.h"
+#include "server/receipts/core/numbered.h"
 
 struct needs {
     uint64_t position; /* at the commit gate */
@@ -22,12 +23,14 @@ struct needs {
 struct span {
     size_t start, end; /* offsets in the turn's output */
     struct needs needs;
+    uint64_t read; /* the number of its request if that has changed nothing (numbered.h), or 0 */
 };
 
 struct postponed_reply {
     struct link link;
     int64_t number, since_ms;
     struct needs needs;
+    uint64_t read; /* as in its span */
     struct buf bytes;
 };
 
@@ -35,7 +38,7 @@ struct postponed {
     struct client *client;
     struct link link;    /* in net.postponing, while it has replies */
     struct link replies; /* oldest first */
-    int64_t next_number;
+    int64_t next_number, first_unvisited;
     /* Of the output that is still in the session's writer: */
     struct buf spans;
     size_t span_start;
@@ -54,7 +57,7 @@ static void raise_to(uint64_t *position, uint64_t other) {
 
 /* A blocked request keeps its needs, because its reply is still to come. */
 static void end_span(struct postponed *p, struct session *s) {
-    struct span span = {p->span_start, resp_writer_bytes(&s->reply), {.position = s->gate_position}};
+    struct span span = {p->span_start, resp_writer_bytes(&s->reply), .needs.position = s->gate_position};
     p->span_start = span.end;
     if (s->durability_wait) span.needs.wait = *s->durability_wait;
     uint64_t any = span.needs.position;
@@ -66,6 +69,7 @@ static void end_span(struct postponed *p, struct session *s) {
         if (s->durability_wait) *s->durability_wait = (struct durability_wait){0};
     }
     if (span.start == span.end) return;
+    if (s->numbering) span.read = numbered_read_since(s->numbering, span.start);
     buf_append(&p->spans, &span, sizeof(span));
     raise_to(&p->highest.position, span.needs.position);
     for (unsigned i = 0; i < WAIT_LINES; i++)
@@ -117,13 +121,17 @@ bool postponed_wait_is_long(const struct client *c) {
     return net_now_ms(c->net) - since_ms >= HALT_AFTER_MS;
 }
 
-/* Returns NULL if a reply with these needs is safe. */
-static struct postponed_reply *postpone(struct client *c, const struct gate_mark *mark, struct needs needs) {
+/* Returns NULL if the span's reply is safe. */
+static struct postponed_reply *postpone(struct client *c, const struct gate_mark *mark,
+                                        const struct span *span) {
     struct postponed *p = c->postponed;
+    struct needs needs = span->needs;
     if (mark->position == 0) needs.position = 0; /* the gate was suspended */
     if (is_safe(c->net, &needs)) return NULL;
     struct postponed_reply *r = mem_alloc(sizeof(*r));
-    *r = (struct postponed_reply){.number = p->next_number++, .since_ms = mark->since_ms, .needs = needs};
+    *r = (struct postponed_reply){
+        .number = p->next_number++, .since_ms = mark->since_ms, .needs = needs, .read = span->read};
+    if (r->read) c->session.numbering->has_postponed_reads = true;
     list_init(&r->link);
     list_append(&p->replies, &r->link);
     if (!list_linked(&p->link)) list_append(&c->net->postponing, &p->link);
@@ -145,7 +153,7 @@ void postponed_take(struct client *c, const struct gate_mark *mark, const struct
                 while (i < count && spans[i].end <= offset)
                     i++;
                 bool waits = i < count && spans[i].start <= offset && bytes[0] != '>';
-                r = waits ? postpone(c, mark, spans[i].needs) : NULL;
+                r = waits ? postpone(c, mark, &spans[i]) : NULL;
                 if (r) resp_raw(rest, PUSH_POSTPONED, strlen(PUSH_POSTPONED));
             }
             result = resp_scan(&scan, bytes, chunk->len - at, &used);
@@ -158,6 +166,17 @@ void postponed_take(struct client *c, const struct gate_mark *mark, const struct
             }
         }
     }
+}
+
+void postponed_visit_reads(struct session *s,
+                           void (*visit)(struct session *s, uint64_t number, struct slice reply)) {
+    struct postponed *p = client_of(s)->postponed;
+    for (struct link *at = p->replies.prev; at != &p->replies; at = at->prev) {
+        const struct postponed_reply *r = LIST_OWNER(at, struct postponed_reply, link);
+        if (r->number < p->first_unvisited) break;
+        if (r->read) visit(s, r->read, buf_slice(&r->bytes));
+    }
+    p->first_unvisited = p->next_number;
 }
 
 /* --- the end of a wait --- */

@@ -149,6 +149,24 @@ def test_a_long_read_beside_a_write_keeps_the_error(sandbox):
     assert client.run("GET", "{k}count") == b"1"
 
 
+@pytest.mark.parametrize("size", [1, 10000])
+def test_a_postponed_read_before_a_script_is_recovered(sandbox, size):
+    """The read waits for the replicas for so long that the server takes its reply out of the output. Other clients then write."""
+    deployment = start(sandbox)
+    primary, client, page = deployment.primary("a"), deployment.proxy.connect(), b"v" * size
+    script, others = ("EVAL", "return redis.call('INCR', KEYS[1])", 1, "views"), [deployment.proxy.connect() for _ in range(8)]
+    client.run(*script)
+    hold_replies(primary)
+    client.socket.sendall(b"".join(map(encode, [("SET", "page", page), ("GET", "page"), script])))
+    wait_until_replicas_show(deployment, "a", ["GET", "views", b"2"])
+    time.sleep(0.5)  # replies are postponed after 100 to 200 ms
+    for other in others:
+        other.send("INCR", "count")
+    wait_until_replicas_show(deployment, "a", ["GET", "count", b"%d" % len(others)])
+    primary.kill()
+    assert [read_or_error(client) for _ in range(3)] == [b"OK", page, 2]
+
+
 def test_requests_that_have_not_run_are_resent(sandbox):
     deployment = start(sandbox)
     primary, proxy, requests = deployment.primary("a"), deployment.proxy, Requests(deployment)

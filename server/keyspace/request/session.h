@@ -92,6 +92,10 @@ struct session_ops {
     struct slice (*input_behind)(struct session *s, const struct exec_request *r);
     /* The first of the chunks that it has taken from `reply`, which have `unsent_bytes` in all. */
     const struct resp_chunk *(*unsent_output)(struct session *s);
+    /* Visits the postponed replies of reads that no earlier call has visited, with their requests' numbers.
+     */
+    void (*visit_postponed_reads)(struct session *s,
+                                  void (*visit)(struct session *s, uint64_t number, struct slice reply));
     /* A replayed command, also one inside EXEC, has just replied with an error. */
     void (*command_failed)(const struct call *call);
 };

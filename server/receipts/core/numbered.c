@@ -180,6 +180,21 @@ static void keep_read(void *write, const struct unsent_read *read) {
         keep(n->table, call, n->sender, read->number, read->start, read->len);
 }
 
+/* --- postponed reads --- */
+
+uint64_t numbered_read_since(const struct numbering *n, size_t offset) {
+    const struct unsent_read *read = unsent_reads_newest(&n->reads);
+    return read && read->start >= n->collected + offset ? read->number : 0;
+}
+
+/* Its reply has left the output, so it counts as sent and as passed. But the proxy lacks that reply. */
+static void keep_postponed_read(struct session *s, uint64_t number, struct slice reply) {
+    const struct numbering *n = s->numbering;
+    if (receipt_find(n->sender, number) == NULL && is_final(reply) &&
+        (reply.len <= UNSENT_READ_SHORT_BYTES || receipt_table_allow(n->table, reply.len)))
+        receipt_table_add_for_replicas(n->table, n->sender, number, reply);
+}
+
 /* --- around a request --- */
 
 /* It grows with every change, also one that only the journal shows. */
@@ -253,6 +268,11 @@ static inline void pass_reads(const struct call *call, const uint64_t *hashes, s
     struct numbering *n = call->session->numbering;
     const struct unsent_read *oldest = unsent_reads_trim(&n->reads, sent_position(call->session));
     n->sender->passed = (oldest ? oldest->number : n->number) - 1;
+    if (unlikely(n->has_postponed_reads)) {
+        n->has_postponed_reads = false;
+        if (n->table->followers(n->table->owner) == FOLLOWERS_CURRENT)
+            call->session->ops->visit_postponed_reads(call->session, keep_postponed_read);
+    }
     for (size_t i = 0; oldest && i < count; i++)
         unsent_reads_take(&n->reads, hashes[i], has_only_renewed, keep_read, (void *)call);
 }

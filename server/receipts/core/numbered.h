@@ -27,6 +27,7 @@ struct numbering {
     uint64_t collected; /* what the connection has taken from the session's writer */
     uint64_t rewritten; /* replies before this one may have been replaced */
     struct unsent_reads reads;
+    bool has_postponed_reads; /* since its latest write */
     /* Of the running request: */
     uint64_t reply_start, changes_before, others_before, renewals_before, effects_before, writes_before;
     bool may_write, has_own_run;
@@ -48,6 +49,10 @@ void numbered_stop(struct receipt_table *t, struct session *s);
 static inline struct receipt_name numbered_name(const struct numbering *n) {
     return n->repeat.at == n->number ? n->repeat.name : (struct receipt_name){n->sender->id, n->number};
 }
+
+/* The number of the latest request, if it has changed nothing and its reply begins at this offset of the
+ * session's writer or later. Otherwise 0. */
+uint64_t numbered_read_since(const struct numbering *n, size_t offset);
 
 /* Ends the run: journals its receipts, and ends its transaction in the stream. */
 void numbered_end_run(struct receipt_table *t);

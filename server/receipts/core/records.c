@@ -175,15 +175,21 @@ bool receipt_table_allow(struct receipt_table *t, size_t len) {
     return true;
 }
 
+void receipt_table_add_for_replicas(struct receipt_table *t, struct receipt_sender *s, uint64_t number,
+                                    struct slice reply) {
+    if (unlikely(number <= s->received)) return;
+    if (t->writing != s) receipt_table_mention(t, s, false);
+    if (t->reads.len == 0) put_sender(begin_record(&t->reads), s, t->base, 0);
+    put_entry(&t->reads, number - t->base, RECEIPT_REPLY, reply);
+    receipt_store(t, s, number, RECEIPT_REPLY, reply);
+}
+
 void receipt_table_add_read(struct receipt_table *t, struct receipt_sender *s, uint64_t number,
                             struct slice reply, bool is_for_file) {
-    if (t->followers(t->owner) != FOLLOWERS_CURRENT) {
+    if (t->followers(t->owner) != FOLLOWERS_CURRENT)
         receipt_table_add(t, s, number, RECEIPT_REPLY, reply, is_for_file);
-    } else if (add_to_record(t, s, number, RECEIPT_NO_REPLY, SLICE(""), is_for_file)) {
-        if (t->reads.len == 0) put_sender(begin_record(&t->reads), s, t->base, 0);
-        put_entry(&t->reads, number - t->base, RECEIPT_REPLY, reply);
-        receipt_store(t, s, number, RECEIPT_REPLY, reply);
-    }
+    else if (add_to_record(t, s, number, RECEIPT_NO_REPLY, SLICE(""), is_for_file))
+        receipt_table_add_for_replicas(t, s, number, reply);
 }
 
 void receipt_table_add_outlined(struct receipt_table *t, struct receipt_sender *s, uint64_t number,

@@ -35,6 +35,9 @@ bool receipt_table_allow(struct receipt_table *t, size_t len);
 /* For a reply within that allowance. The file gets the reply only if no replica can keep it. */
 void receipt_table_add_read(struct receipt_table *t, struct receipt_sender *s, uint64_t number,
                             struct slice reply, bool is_for_file);
+/* The file gets nothing, so after a restart the request counts as absent. Requires FOLLOWERS_CURRENT. */
+void receipt_table_add_for_replicas(struct receipt_table *t, struct receipt_sender *s, uint64_t number,
+                                    struct slice reply);
 /* Takes the reply, and journals its outline at once. The command's records must follow. */
 void receipt_table_add_outlined(struct receipt_table *t, struct receipt_sender *s, uint64_t number,
                                 struct buf *reply, const struct outline_hole *holes, size_t hole_count);

@@ -6,6 +6,7 @@
 #define TORC_RECEIPTS_UNSENT_READS_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #define UNSENT_READ_SHORT_BYTES 256
@@ -33,6 +34,11 @@ void unsent_reads_grow(struct unsent_reads *u, uint64_t sent);
 
 static inline bool unsent_reads_are_full(const struct unsent_reads *u) {
     return u->end - u->first == u->cap;
+}
+
+/* NULL if there is none. */
+static inline const struct unsent_read *unsent_reads_newest(const struct unsent_reads *u) {
+    return u->first == u->end ? NULL : &u->ring[(u->end - 1) & (u->cap - 1)];
 }
 
 static inline void unsent_reads_add(struct unsent_reads *u, uint64_t number, uint64_t hash, uint64_t start,
