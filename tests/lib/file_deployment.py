@@ -1,4 +1,5 @@
-"""A deployment that `torc-ctl up` runs from a file, on machines that are the loopback addresses 127.0.0.2, 127.0.0.3, ..."""
+"""A deployment that `torc-ctl up` runs from a file, on machines that are the loopback addresses 127.0.0.2, 127.0.0.3, ...,
+or on the machines of a Network."""
 import contextlib
 import os
 import signal
@@ -26,8 +27,8 @@ def running_in(folder):
 class Machine:
     """It has a folder with its own copy of the file, as /etc/torc is, and its data in the folder `data` there."""
 
-    def __init__(self, deployment, host):
-        self.deployment, self.host = deployment, host
+    def __init__(self, deployment, host, net=None):
+        self.deployment, self.host, self.net = deployment, host, net
         self.home = deployment.sandbox.folder / host
         self.file, self.folder = self.home / "deployment.yaml", self.home / "data"
         self.env = {"TORC_DEPLOYMENT": str(self.file)}  # as with a file in /etc/torc, advice needs no -f
@@ -35,7 +36,8 @@ class Machine:
         deployment.sandbox.on_close(self.close)
 
     def command(self, *words):
-        return [self.deployment.sandbox.program("torc-ctl"), "-f", str(self.file), "--machine", self.host, *map(str, words)]
+        return [*(self.net.prefix() if self.net else []), self.deployment.sandbox.program("torc-ctl"), "-f", str(self.file),
+                "--machine", self.host, *map(str, words)]
 
     def ctl(self, *words, check=True):
         """Returns the CompletedProcess, whose `stdout` has the errors too."""
@@ -63,7 +65,9 @@ class Machine:
 
     def close(self):
         """Works whatever a test has done to the file."""
-        if self.folder.exists():
+        if self.net:
+            self.net.crash()
+        elif self.folder.exists():
             self.file.write_text(yaml.safe_dump({"machines": [self.host], "folder": "data", "options": {"protected-mode": "no"}}))
             done = self.ctl("down", "--force", check=False)
             if done.returncode == 2:  # releases up to 0.4.0 have no --force
@@ -77,8 +81,8 @@ class FileDeployment:
     """`settings` are the file's keys, with _ for -. Change `self.settings` and call write() to edit the file. Nothing runs until
     up(), and everything ends with the sandbox."""
 
-    def __init__(self, sandbox, machines=3, zones="", password="a secret", sites="", **settings):
-        self.sandbox, self.password, self.machines = sandbox, password, []
+    def __init__(self, sandbox, machines=3, zones="", password="a secret", sites="", *, network=None, **settings):
+        self.sandbox, self.network, self.password, self.machines = sandbox, network, password, []
         claimed = ports.claim(4 + SERVERS_MAX)
         sandbox.on_close(ports.release, *claimed)
         self.settings = {"machines": [], "folder": "data", "down-after-milliseconds": 2000,
@@ -98,7 +102,8 @@ class FileDeployment:
 
     def add_machine(self, zone=None):
         """Adds it to `settings`, and returns it."""
-        self.machines.append(Machine(self, "127.0.0.%d" % (len(self.machines) + 2)))
+        net = self.network and self.network.add_machines(1)[0]
+        self.machines.append(Machine(self, net.address if net else "127.0.0.%d" % (len(self.machines) + 2), net))
         self.settings["machines"].append({"host": self.machines[-1].host, **({"zone": zone} if zone else {})})
         return self.machines[-1]
 

@@ -5,9 +5,11 @@
 
 Each machine, and the test itself, has its own network namespace. The namespaces have no names, so parallel runs cannot collide,
 and the kernel removes them when their processes have ended."""
+import contextlib
 import ctypes
 import os
 import shutil
+import signal
 import subprocess
 
 from .wait import TIMEOUT_S, wait_until
@@ -97,6 +99,36 @@ class Machine:
     def prefix(self):
         """The words that make a command run on this machine."""
         return ["nsenter", "--net=/proc/%d/ns/net" % self.holder.pid]
+
+    @contextlib.contextmanager
+    def entered(self):
+        """Moves the calling thread to this machine. Processes and connections that it starts stay there."""
+        with open("/proc/thread-self/ns/net", "rb") as outside, open("/proc/%d/ns/net" % self.holder.pid, "rb") as inside:
+            system_call("setns", inside.fileno(), CLONE_NEWNET)
+            try:
+                yield
+            finally:
+                system_call("setns", outside.fileno(), CLONE_NEWNET)
+
+    def pids(self):
+        """Of all processes on this machine, including daemons and forked children."""
+        namespace, found = os.readlink("/proc/%d/ns/net" % self.holder.pid), set()
+        for pid in filter(str.isdigit, os.listdir("/proc")):
+            with contextlib.suppress(OSError):
+                if os.readlink("/proc/%s/ns/net" % pid) == namespace:
+                    found.add(int(pid))
+        return found - {self.holder.pid, os.getpid()}
+
+    def crash(self):
+        """Kills all those processes. None of them sees another one end."""
+        def send(number):
+            for pid in (pids := self.pids()):
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, number)
+            return pids
+
+        send(signal.SIGSTOP)
+        wait_until(lambda: not send(signal.SIGKILL), "the machine's processes have ended")
 
     def ip(self, *words):
         run(*self.prefix(), "ip", *words)

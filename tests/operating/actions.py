@@ -417,7 +417,7 @@ def cut_power(step):
     world = step.world
     world.note("all machines crash")
     for machine in world.machines:
-        machine.signal(signal.SIGSTOP, machine.pids())
+        machine.signal(signal.SIGSTOP, machine.net.pids())
     for machine in world.machines:
         machine.crash()
     account_for_crash(step)

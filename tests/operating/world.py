@@ -18,7 +18,7 @@ import yaml
 
 from lib import TIMEOUT_S, Certificates, Disks, Network, Sites, wait_until
 from lib.file_deployment import running_in
-from lib.network import CLONE_NEWNET, run, system_call
+from lib.network import run
 from lib.record import Record
 
 SHAPES = {"plain": ["eu"], "one-machine": ["eu"], "three-machines": ["eu"] * 3, "two-sites": ["eu", "eu", "us", "us"]}
@@ -59,23 +59,13 @@ class Machine:
             world.sandbox.on_close(run, "umount", "--lazy", self.disk)
         world.sandbox.on_close(self.close)
         if world.has("lagging-replicas"):
-            with self.entered():
+            with self.net.entered():
                 for name in ("tcp_rmem", "tcp_wmem"):
                     pathlib.Path("/proc/sys/net/ipv4", name).write_text("4096 16384 %d" % SOCKET_BUFFER_BYTES, encoding="ascii")
 
     @property
     def host(self):
         return "127.0.0.1" if self.is_on_loopback else self.net.address
-
-    @contextlib.contextmanager
-    def entered(self):
-        """Moves the calling thread into the machine's network namespace."""
-        with open("/proc/thread-self/ns/net", "rb") as outside, open("/proc/%d/ns/net" % self.net.holder.pid, "rb") as inside:
-            system_call("setns", inside.fileno(), CLONE_NEWNET)
-            try:
-                yield
-            finally:
-                system_call("setns", outside.fileno(), CLONE_NEWNET)
 
     def ctl(self, *words, interrupt_after_s=None):
         """Returns the exit code and the output. An interrupted command is killed, and has the code None."""
@@ -118,19 +108,10 @@ class Machine:
     def pid_of(self, server_port):
         return running_in(self.folder)["server-%d" % server_port]
 
-    def pids(self):
-        """Of all processes in its network namespace, including the parent that `up` leaves."""
-        namespace, found = os.readlink("/proc/%d/ns/net" % self.net.holder.pid), set()
-        for pid in filter(str.isdigit, os.listdir("/proc")):
-            with contextlib.suppress(OSError):
-                if os.readlink("/proc/%s/ns/net" % pid) == namespace:
-                    found.add(int(pid))
-        return found - {self.net.holder.pid}
-
     def programs(self):
-        """The names of those processes."""
+        """The names of its processes, including the parent that `up` leaves."""
         names = set()
-        for pid in self.pids():
+        for pid in self.net.pids():
             with contextlib.suppress(OSError):
                 names.add(pathlib.Path("/proc/%d/comm" % pid).read_text(encoding="utf-8").strip())
         return names
@@ -142,14 +123,13 @@ class Machine:
         return pids
 
     def crash(self):
-        self.signal(signal.SIGSTOP, self.pids())
-        wait_until(lambda: not self.signal(signal.SIGKILL, self.pids()), "the machine's processes have ended")
+        self.net.crash()
 
     def shut_down(self):
         """As an operating system does it."""
         self.world.note(self.host + " gets SIGTERM")
-        self.signal(signal.SIGTERM, self.pids() - set(running_in(self.folder).values()))
-        wait_until(lambda: not self.pids(), "the machine's processes have ended")
+        self.signal(signal.SIGTERM, self.net.pids() - set(running_in(self.folder).values()))
+        wait_until(lambda: not self.net.pids(), "the machine's processes have ended")
 
     def close(self):
         self.crash()
@@ -160,7 +140,7 @@ class Machine:
 def local_connection_class(base, machine):
     class LocalConnection(base):
         def _connect(self):
-            with machine.entered():
+            with machine.net.entered():
                 return super()._connect()
     return LocalConnection
 

@@ -7,7 +7,7 @@ const { Queue, Worker } = require("bullmq");
 
 const BULK = 100;
 const url = new URL(process.env.REDIS_URL);
-const connection = { host: url.hostname, port: Number(url.port) };
+const connection = { host: url.hostname, port: Number(url.port), password: url.password || undefined };
 
 function fail(error) {
   console.error(error);
