@@ -12,7 +12,7 @@ logins_work() {
     [ -z "$TLS_OPTIONS" ] || wanted=with
     for kind in "${@:2}"; do
         list=$(pods "=$kind" | jq --raw-output '.items[] | select(.status.podIP and .metadata.deletionTimestamp == null)
-            | .spec.containers[] as $c | select($c.name == "'"$kind"'")
+            | .spec.containers[] as $c | select($c.name == "'"${kind#local-}"'")
             | "\(.metadata.name) \(.status.podIP) \($c.ports[0].containerPort) with\(if any($c.args[]; . == "--port 0") then "" else "out" end)"') || return
         while read -r name address port tls; do
             [ -n "$name" ] || continue
@@ -41,8 +41,9 @@ members_accept_logins() {
 
 proxies_accept_logins() {
     [[ $(options_of proxy) != *"--default-user servers"* ]] || return 0  # then the Secret does not decide
-    logins_work password proxy && return
-    [ $? != 2 ] || echo "A restart of the proxies is due: 'kubectl rollout restart --namespace $NAMESPACE deployment/$NAME-proxy'"
+    local owners="deployment/$NAME-proxy${LOCAL_PROXIES:+ $LOCAL_PROXIES}"
+    logins_work password proxy ${LOCAL_PROXIES:+local-proxy} && return
+    [ $? != 2 ] || echo "A restart of the proxies is due: 'kubectl rollout restart --namespace $NAMESPACE $owners'"
     return 1
 }
 

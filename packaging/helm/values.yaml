@@ -51,9 +51,13 @@ proxy:
   count: 2
   options: {threads: 2}
   resources: {requests: {cpu: 500m, memory: 512Mi}, limits: {memory: 512Mi}}
+# A further proxy on each node, behind the Service NAME-local. It has proxy.options. It must run wherever its applications do, so it
+# ignores the nodeSelector and affinity of all pods, and tolerates every taint. It takes those three keys itself, and resources.
+localProxy:
+  enabled: false
 jobs: {}            # may have resources
 
-# For all pods. Under server, sentinel, proxy or jobs, the same keys apply to only those pods.
+# For all pods. Under server, sentinel, proxy, localProxy or jobs, the same keys apply to only those pods.
 nodeSelector: {}
 tolerations: []
 affinity: {}

@@ -1,7 +1,8 @@
 """A Kubernetes control plane in a Network, with a stand-in for its nodes.
 
 etcd, the API server, the controllers and helm are the real programs. Kubelet does the work of the scheduler, the kubelets and the
-DNS: it runs each pod as a Container at a new address, and reports its probes. It ignores resources and the choice of nodes."""
+DNS: it runs each pod as a Container at a new address, and reports its probes. It ignores resources and the choice of nodes,
+except for the pods of a DaemonSet. No Service has an address."""
 import base64
 import http.client
 import json
@@ -46,7 +47,8 @@ class ControlPlane:
                    "--service-account-key-file", key, "--service-account-signing-key-file", key)
         wait_until(self.is_ready, "the API server is ready", 3 * TIMEOUT_S, 0.05)
         self.spawn("kube-controller-manager", "--kubeconfig", self.config, "--leader-elect=false", "--secure-port=0",
-                   "--kube-api-qps=200", "--controllers=statefulset,deployment,replicaset,job,disruption,garbagecollector,serviceaccount")
+                   "--kube-api-qps=200",
+                   "--controllers=statefulset,deployment,replicaset,daemonset,job,disruption,endpointslice,garbagecollector,serviceaccount")
         self.request("POST", "/api/v1/namespaces",
                      {"metadata": {"name": NAMESPACE, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
         wait_until(lambda: self.request("GET", CORE + "serviceaccounts/default"), "the controllers run", pause_s=0.05)
@@ -81,6 +83,23 @@ class ControlPlane:
         path = "/%s/%s/namespaces/%s/%ss" % ("apis" if "/" in item["apiVersion"] else "api", item["apiVersion"], NAMESPACE, item["kind"].lower())
         return path + "/" + self.request("POST", path + "?fieldValidation=Strict", item)["metadata"]["name"]
 
+    def add_node(self, name, taints=()):
+        self.request("POST", "/api/v1/nodes", {"metadata": {"name": name, "labels": {"kubernetes.io/os": "linux"}}, "spec": {"taints": taints}})
+
+    def endpoints(self, service):
+        """The addresses of its ready pods, by node. kube-proxy takes them from the same objects."""
+        path = "/apis/discovery.k8s.io/v1/namespaces/%s/endpointslices?labelSelector=kubernetes.io/service-name=%s" % (NAMESPACE, service)
+        found = {}
+        for endpoint in (one for item in self.request("GET", path)["items"] for one in item["endpoints"] or ()):
+            if endpoint["conditions"]["ready"]:
+                found.setdefault(endpoint["nodeName"], []).extend(endpoint["addresses"])
+        return found
+
+    def restart(self, owner):
+        """As `kubectl rollout restart` of deployment/NAME or daemonset/NAME."""
+        self.request("PATCH", "/apis/apps/v1/namespaces/%s/%s" % (NAMESPACE, owner.replace("/", "s/")),
+                     {"spec": {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "now"}}}}})
+
     def set_secret(self, name, values):
         self.request("DELETE", CORE + "secrets/" + name)
         self.request("POST", CORE + "secrets", {"metadata": {"name": name}, "stringData": values})
@@ -96,6 +115,14 @@ def helm(tools, home, *words, config="/dev/null"):
     """It gets no other environment, so it knows no other cluster."""
     return subprocess.run([tools / "helm", *map(str, words)], env={"HOME": home, "KUBECONFIG": config}, timeout=10 * TIMEOUT_S,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+
+
+def node_for(item):
+    """The controller of DaemonSets names the node in an affinity."""
+    match item["spec"].get("affinity", {}).get("nodeAffinity", {}).get("requiredDuringSchedulingIgnoredDuringExecution"):
+        case {"nodeSelectorTerms": [{"matchFields": [{"values": [name]}]}]}:
+            return name
+    return "node"
 
 
 class Pod(Container):
@@ -213,7 +240,7 @@ class Kubelet(threading.Thread):
     def sync(self, item):
         name = item["metadata"]["name"]
         if name not in self.pods:
-            binding = {"metadata": {"name": name, "uid": item["metadata"]["uid"]}, "target": {"name": "node"}}
+            binding = {"metadata": {"name": name, "uid": item["metadata"]["uid"]}, "target": {"name": node_for(item)}}
             if name in self.held or not self.plane.request("POST", CORE + "pods/%s/binding" % name, binding):
                 return
             self.pods[name] = self.sandbox.add(Pod(self, item)).start()

@@ -21,6 +21,7 @@ from lib.record import Record
 REQUIRED = {"image": "torc", "passwordSecret": "passwords"}
 PASSWORDS = {"password": "for applications", "internal-password": "for $ervers"}
 CTL = ["torc-ctl", "--password-file", "/etc/torc/passwords/internal-password"]
+ON = {"enabled": True}
 KEYS = {b"key%d" % i: b"%d" % i for i in range(200)}
 
 
@@ -65,7 +66,7 @@ class Release:
         with self.kubelet.lock:
             pods = [pod for _, pod in sorted(self.kubelet.pods.items()) if pod.labels["app.kubernetes.io/component"] == kind]
         for pod in pods:
-            pod.password, pod.tls = self.passwords["password" if kind == "proxy" else "internal-password"], self.tls
+            pod.password, pod.tls = self.passwords["password" if kind.endswith("proxy") else "internal-password"], self.tls
         return pods
 
     @property
@@ -127,7 +128,8 @@ def release_fixture(sandbox, network, tools):
 
 
 def test_chart_passes_lint(tools, tmp_path):
-    done = helm(tools, tmp_path, "lint", "--strict", CHART, "--set", "image=torc,passwordSecret=passwords,podMonitor.enabled=true")
+    done = helm(tools, tmp_path, "lint", "--strict", CHART, "--set", "image=torc,passwordSecret=passwords",
+                "--set", "podMonitor.enabled=true,localProxy.enabled=true")
     assert done.returncode == 0, done.stdout
 
 
@@ -199,7 +201,7 @@ def test_jobs_check_a_sentinels_options_together_with_its_group(sandbox, value, 
 
 
 def test_usual_values_reach_every_object_but_no_selector(tools, tmp_path):
-    items = objects(render(tools, tmp_path, podMonitor={"enabled": True}, **USUAL))
+    items = objects(render(tools, tmp_path, podMonitor={"enabled": True}, localProxy=ON, **USUAL))
     for item in items:
         metadata, spec, is_job = item["metadata"], item.get("spec", {}), item["kind"] == "Job"
         assert metadata["name"].startswith("torc-cache") and (metadata["labels"]["team"], metadata["annotations"]["note"]) == ("a", "b")
@@ -216,6 +218,23 @@ def test_usual_values_reach_every_object_but_no_selector(tools, tmp_path):
     assert service["spec"]["ports"] == [{"name": "redis", "port": 6380, "targetPort": 6379, "nodePort": 30000}]
 
 
+def test_local_proxies_change_no_other_pod_and_are_not_tied_to_the_nodes_of_the_servers(tools, tmp_path):
+    def rendered(**local):
+        values = {"nodeSelector": {"pool": "data"}, "tolerations": [{"key": "data"}], "affinity": {"podAntiAffinity": {}}}
+        items = objects(render(tools, tmp_path, localProxy=local, **values))
+        return {(item["kind"], item["metadata"]["name"]): item for item in items if item["kind"] != "Job"}
+
+    before, after = rendered(), rendered(**ON)
+    pod = after.pop(("DaemonSet", "torc-local-proxy"))["spec"]["template"]["spec"]
+    assert after.pop(("Service", "torc-local"))["spec"]["internalTrafficPolicy"] == "Local" and after == before
+    assert (pod["nodeSelector"], pod["tolerations"], pod.get("affinity")) == ({"kubernetes.io/os": "linux"}, [{"operator": "Exists"}], None)
+    assert pod["containers"][0]["args"] == before["Deployment", "torc-proxy"]["spec"]["template"]["spec"]["containers"][0]["args"]
+
+    own = {"nodeSelector": {"pool": "web"}, "tolerations": [], "resources": {"limits": {"memory": "1Gi"}}}
+    pod = rendered(**ON, **own)["DaemonSet", "torc-local-proxy"]["spec"]["template"]["spec"]
+    assert (pod["nodeSelector"]["pool"], pod.get("tolerations"), pod["containers"][0]["resources"]) == ("web", None, own["resources"])
+
+
 def test_dependencies_have_names_and_labels_of_their_own(tools, tmp_path):
     values = {alias: {"image": "torc", "passwordSecret": "{{ .Release.Name }}-logins", "enabled": alias != "unused"}
               for alias in ("torc", "queue", "unused")}
@@ -226,9 +245,9 @@ def test_dependencies_have_names_and_labels_of_their_own(tools, tmp_path):
 
 
 def test_monitors_select_each_process_once_with_the_labels_of_the_alert_rules(tools, tmp_path):
-    items = list(yaml.safe_load_all(render(tools, tmp_path, podMonitor={"enabled": True, "labels": {"release": "x"}}).stdout))
+    items = list(yaml.safe_load_all(render(tools, tmp_path, podMonitor={"enabled": True, "labels": {"release": "x"}}, localProxy=ON).stdout))
     monitors = [item for item in items if item["kind"] == "PodMonitor"]
-    for pod in (item["spec"]["template"] for item in items if item["kind"] in ("StatefulSet", "Deployment")):
+    for pod in (item["spec"]["template"] for item in items if item["kind"] in ("StatefulSet", "Deployment", "DaemonSet")):
         (container,) = pod["spec"]["containers"]
         (monitor,) = (m for m in monitors if m["spec"]["selector"]["matchLabels"].items() <= pod["metadata"]["labels"].items())
         (endpoint,) = monitor["spec"]["podMetricsEndpoints"]
@@ -347,6 +366,50 @@ def test_tls_zones_and_new_passwords(release):
     release.assert_shape(2, 2)
 
 
+def test_each_node_keeps_a_local_proxy_through_a_lost_primary_an_update_and_a_new_password(release):
+    """With TLS. The nodes are tainted, and the first one has the pods of the other kinds."""
+    plane, nodes = release.plane, ["node", "web"]
+
+    def proxy_of(node):
+        address = plane.endpoints("torc-local")[node][0]
+        return next(pod for pod in release.pods("local-proxy") if pod.host == address)
+
+    def wait_until_replaced(old):
+        def are_replaced():
+            assert sorted(plane.endpoints("torc-local")) == nodes
+            return not set(old) & set(release.pods("local-proxy"))
+
+        wait_until(are_replaced, "each node has a new proxy", 3 * TIMEOUT_S, 0.05)
+
+    for node in nodes:
+        plane.add_node(node, [{"key": "reserved", "effect": "NoSchedule"}])
+    release.make_certificates()
+    release.upgrade(tls={"secret": "tls"}, localProxy=ON)
+    wait_until(lambda: sorted(plane.endpoints("torc-local")) == nodes, "the Service has a proxy on each node")
+    assert plane.endpoints("torc") == {"node": [release.proxy.host]}
+
+    client = proxy_of("web").client(single_connection_client=True)
+    assert client.incr("count") == 1
+    release.kubelet.remove(next(pod for pod in release.pods("server") if pod.info("replication")["role"] == "master").pod_name)
+    assert client.incr("count") == 2
+    release.wait_until_ready(3)
+
+    old = release.pods("local-proxy")
+    assert release.try_upgrade(wait=False, proxy={"count": 1, "options": {"timeout": 1000}}).returncode == 0
+    wait_until_replaced(old)
+    release.wait_for_job("apply")
+
+    old, release.passwords["password"] = release.pods("local-proxy"), "new"
+    plane.set_secret("passwords", release.passwords)
+    plane.restart("deployment/torc-proxy")
+    wait_until(lambda: len(pods := release.pods("proxy")) == 1 and succeeds(lambda: pods[0].client().ping()), "only local proxies are outdated")
+    assert release.try_upgrade(wait=False).returncode == 0
+    plane.restart(release.wait_for_log("(?s)local-proxy-.* does not accept.*?'kubectl rollout restart .* (daemonset/.*?)'")[1])
+    wait_until_replaced(old)
+    release.wait_for_job("apply")
+    assert [proxy_of(node).client().incr("count") for node in nodes] == [3, 4]
+
+
 def test_first_sync_of_argo_cd_on_openshift(release, tools):
     """Argo CD runs the hook before anything else exists, even the Secret, and may overwrite the label of the instance."""
     def rendered(shards):
@@ -448,8 +511,7 @@ def test_job_names_the_restart_that_passwords_and_tls_need_and_then_goes_on(rele
         advice = release.wait_for_log("(?s)%s.*?'(kubectl .*?)'" % cause)[1].split()
         assert "volumes" not in release.job_log("apply")
         if advice[1:3] == ["rollout", "restart"]:
-            release.plane.request("PATCH", "/apis/apps/v1/namespaces/%s/%s" % (NAMESPACE, advice[-1].replace("/", "s/")),
-                                  {"spec": {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "now"}}}}})
+            release.plane.restart(advice[-1])
         else:
             release.plane.request("DELETE", CORE + "pods?labelSelector=" + urllib.parse.quote(advice[-1]))
         release.wait_for_job("apply")

@@ -31,11 +31,11 @@
 {{- $root.TorcName }}
 {{- end }}
 
-{{/* Those that selectors use, which can never change. "kind", "group" and "member" are optional. */}}
+{{/* Those that selectors use, which can never change. "kind", "group" and "member" are optional. "component" replaces "kind". */}}
 {{- define "torc.labels" -}}
 app.kubernetes.io/name: torc
 app.kubernetes.io/instance: {{ include "torc.name" . | quote }}
-{{- with .kind }}
+{{- with .component | default .kind }}
 app.kubernetes.io/component: {{ . }}
 {{- end }}
 {{- with .group }}

@@ -8,10 +8,12 @@
 {{- toJson $result }}
 {{- end }}
 
-{{/* A pod template up to its containers. "zone" is optional. Pods with the labels "spread" avoid each other's nodes. */}}
+{{/* A pod template up to its containers. "zone" is optional. Pods with the labels "spread" avoid each other's nodes.
+     "own" replaces the values of the pod's kind, and "common" those for all pods. */}}
 {{- define "torc.pod" -}}
-{{- $values := .root.Values }}
-{{- $own := get $values (ternary "jobs" .kind (empty .spread)) | default dict }}
+{{- $values := .common | default .root.Values }}
+{{- $isJob := has .kind (list "shrink" "apply") }}
+{{- $own := .own | default (get $values (ternary "jobs" .kind $isJob)) | default dict }}
 {{- $maps := dict }}
 {{- range list "podLabels" "podAnnotations" "nodeSelector" }}
 {{- $_ := set $maps . (merge (dict) (get $own . | default dict) (get $values . | default dict)) }}
@@ -36,11 +38,13 @@ spec:
   {{ $field }}: {{ toJson . }}
   {{- end }}
   {{- end }}
-  {{- with .spread }}
+  {{- if not $isJob }}
   {{- with $values.serviceAccountName }}
   serviceAccountName: {{ quote . }}
   {{- end }}
   automountServiceAccountToken: false
+  {{- end }}
+  {{- with .spread }}
   topologySpreadConstraints:
   {{- range $key, $rule := dict "kubernetes.io/hostname" "DoNotSchedule" "topology.kubernetes.io/zone" "ScheduleAnyway" }}
   - topologyKey: {{ $key }}
@@ -84,13 +88,13 @@ volumeMounts:
 {{- end }}
 
 {{/* A server, sentinel or proxy on "port". A restart does not help a process that is loading or waits for the sentinels, so liveness
-     asks only whether it runs, and is patient with a long command. */}}
+     asks only whether it runs, and is patient with a long command. "readiness" has further fields of the other probe. */}}
 {{- define "torc.program" -}}
 {{ include "torc.container" . }}
 ports: [{name: redis, containerPort: {{ .port }}}, {name: metrics, containerPort: 9121}]
 livenessProbe: {httpGet: {path: /livez, port: metrics}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 12}
-readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2, timeoutSeconds: 2}
-resources: {{ toJson (get .root.Values .kind).resources }}
+readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2, timeoutSeconds: 2{{ with .readiness }}, {{ . }}{{ end }}}
+resources: {{ toJson (.own | default (get .root.Values .kind)).resources }}
 args:
 {{ include "torc.arguments" . }}
 {{- end }}

@@ -86,6 +86,9 @@ spec:
         - {name: ACKS, value: {{ int $.Values.acks | quote }}}
         - {name: ACKS_OPTION, value: "{{ if eq $.Values.acksZone "other" }}--other-zone{{ end }}"}
         - {name: PATIENCE_SECONDS, value: {{ int $.Values.patienceSeconds | quote }}}
+        {{- if ($.Values.localProxy).enabled }}
+        - {name: LOCAL_PROXIES, value: daemonset/{{ $name }}-local-proxy}
+        {{- end }}
         - name: TLS_OPTIONS
           value: "{{ if $.Values.tls.secret }}--tls --cacert /etc/torc/tls/ca.crt --cert /etc/torc/tls/tls.crt --key /etc/torc/tls/tls.key{{ end }}"
         args:
