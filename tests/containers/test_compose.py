@@ -10,6 +10,7 @@ from lib.containers import USERS, Names, Service, built_image, released_image, r
 from lib.debian_tree import output
 from lib.manual import page_blocks
 
+EXAMPLE = ROOT / "packaging/example"
 DATA = {b"key%d" % i: b"%d" % i for i in range(20)}
 LIBRARY = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)"
 
@@ -32,15 +33,17 @@ class Project:
         for name, service in file["services"].items():
             assert (service["read_only"], service["cap_drop"], service["security_opt"]) == (True, ["ALL"], ["no-new-privileges:true"])
             if isinstance(service.get("depends_on"), dict):
-                assert service["depends_on"] == {"setup": {"condition": "service_completed_successfully"}}
-                assert self.containers["setup"].wait() == 0
+                for other, need in service["depends_on"].items():
+                    self.wait_for(self.containers[other], need["condition"])
             service["environment"] = {**service.get("environment", {}), "HOSTNAME": service.get("hostname", "random")}
             container = Service(self.sandbox, *self.network.add_machines(1), service, image=image, password=password,
                                 mounts={"/run/secrets/" + secret: self.secret for secret in service.get("secrets", [])})
-            for source, target in (volume.split(":") for volume in service.get("volumes", [])):
-                container.mounts[target] = self.volumes.setdefault((file["name"], source), container.folder)
-            self.containers[name] = container.start()
-            self.names.publish({name: other.host for name, other in self.containers.items()})
+            for source, target, *_ in (volume.split(":") for volume in service.get("volumes", [])):
+                container.mounts[target] = (EXAMPLE / source if source.startswith("./") else
+                                            self.volumes.setdefault((file["name"], source), container.folder))
+            self.containers[name] = container
+            self.publish_names()
+            container.start()
         for container in map(self.containers.get, file["services"]):
             if container.health_check:
                 wait_until(container.is_healthy, container.name + " is healthy", pause_s=0.05)
@@ -50,12 +53,22 @@ class Project:
                 assert "Read-only" in container.execute("touch", "/tmp/file").stdout
         return container
 
+    @staticmethod
+    def wait_for(container, condition):
+        if condition == "service_healthy":
+            wait_until(container.is_healthy, container.name + " is healthy", pause_s=0.05)
+        else:
+            assert (condition, container.wait()) == ("service_completed_successfully", 0)
+
+    def publish_names(self):
+        self.names.publish({name: other.host for name, other in self.containers.items()})
+
     def down(self, names=None):
         for name in names or list(self.containers)[::-1]:
             container = self.containers.pop(name)
             assert not container.is_running() or container.stop() == 0
             container.machine.power_off()
-        self.names.publish({name: other.host for name, other in self.containers.items()})
+        self.publish_names()
 
     def run_command(self, words, data):
         match words[2:]:
@@ -120,6 +133,35 @@ def test_new_project_fails_over_and_returns_without_volumes_of_sentinels(project
     assert project.up(shipped("compose.yaml"), "with a $pace").client().mget(list(DATA)) == list(DATA.values())
     assert "Created" not in project.containers["setup"].log()
     assert project.containers["sentinel1"].execute("torc-ctl", "check").returncode == 0
+
+
+def test_application_of_the_example_counts_on_through_the_loss_of_the_primary(project):
+    """And after `down` and `up`, which give every container a new address."""
+    def wait_for_counts(application):
+        seen = len(application.log().split())
+        wait_until(lambda: application.assert_running() or len(application.log().split()) > seen + 1, "the application counts")
+
+    def stop(application):
+        application.stop()
+        return [int(count) for count in application.log().split()]
+
+    file = shipped("example/compose.yaml")
+    application = project.up(file, "with a $pace")
+    wait_for_counts(application)
+    wait_until(lambda: project.containers["torc1"].execute("torc-ctl", "check").returncode == 0, "the replicas follow", pause_s=0.05)
+    name = next(name for name in ("torc1", "torc2", "torc3") if project.containers[name].client(port=7001).info()["role"] == "master")
+    lost = project.containers.pop(name)
+    lost.machine.disconnect()
+    lost.kill()
+    project.publish_names()
+    wait_for_counts(application)
+    counts = stop(application)
+    assert counts == list(range(1, len(counts) + 1))
+
+    project.down()
+    application = project.up(file, "with a $pace")
+    wait_for_counts(application)
+    assert stop(application)[0] - counts[-1] in (1, 2)  # the stop may have come before a reply
 
 
 def test_project_of_the_second_release_goes_on_and_moves_into_one_container(sandbox, project, second_release):

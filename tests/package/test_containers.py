@@ -45,7 +45,8 @@ def test_image_serves(fresh, package, sandbox, target, uid):
     shutil.rmtree(tree.folder)
 
 
-@pytest.mark.parametrize("file, variable", [("compose.yaml", "TORC_PASSWORD"), ("compose.single.yaml", "TORC_PASSWORD_FILE")])
+@pytest.mark.parametrize("file, variable", [("compose.yaml", "TORC_PASSWORD"), ("compose.single.yaml", "TORC_PASSWORD_FILE"),
+                                            ("example/compose.yaml", "TORC_PASSWORD_FILE")])
 def test_compose_accepts_the_file_only_with_a_password(tools, file, variable):
     command = [tools / "docker-compose", "--file", ROOT / "packaging" / file, "config", "--quiet"]
     assert output(*command, env={**os.environ, variable: "/secret"}) == ""
