@@ -3,6 +3,7 @@ import os
 import pathlib
 import shutil
 import subprocess
+import tempfile
 
 import redis
 
@@ -15,11 +16,11 @@ class LocalProxy:
 
     def __init__(self, deployment):
         self.sandbox, self.deployment = deployment.sandbox, deployment
-        self.home = self.sandbox.folder / self.sandbox.unique_name("application")
+        self.home = pathlib.Path(tempfile.mkdtemp(prefix="application-", dir=self.sandbox.folder))
         self.folder, self.password_file = self.home / "torc-local-proxy", self.home / "password"
         self.programs, self.port, self.parent = pathlib.Path(self.sandbox.build), self.sandbox.port(), None
         self.socket = None  # a path, in place of the port
-        self.home.mkdir()
+        self.home.chmod(0o755)
         if deployment.password:
             self.password_file.write_text(deployment.password + "\n")
         self.sandbox.before_close(self.stop)
