@@ -221,6 +221,13 @@ static void drop_silent(struct heartbeat *w) {
     }
 }
 
+/* The servers of a machine beat on one grid, so that their heartbeats share a sentinel's wake-up. Simulated
+ * machines all have the same clock, and a grid would hide most orders of their heartbeats. */
+static void schedule_beat(struct heartbeat *w) {
+    int64_t now_us = io_now_us(w->io);
+    io_timer_set(w->io, &w->beat, now_us - (w->threaded ? now_us % BEAT_US : 0) + BEAT_US);
+}
+
 static void on_beat(struct io_timer *timer) {
     struct heartbeat *w = LIST_OWNER(timer, struct heartbeat, beat);
     if (w->threaded) w->blocked_ms = thread_watch_sample(&w->data_thread, io_elapsed_us(w->io));
@@ -229,7 +236,7 @@ static void on_beat(struct io_timer *timer) {
     /* The data thread may be asleep, and has to ask the replicas in time. */
     bool is_low = heartbeat_lease_is_low(w, io_elapsed_us(w->io));
     if (is_low && BOARD_GET(w->board.primary)) io_waker_fire(&w->lease_waker);
-    if (!list_empty(&w->sentinels) || !is_low) io_timer_set(w->io, timer, io_now_us(w->io) + BEAT_US);
+    if (!list_empty(&w->sentinels) || !is_low) schedule_beat(w);
 }
 
 /* --- receiving --- */
@@ -327,7 +334,7 @@ static void add(struct heartbeat *w, const struct heartbeat_message *message) {
     io_stream_take(w->io, &s->stream, &stream_ops, message->socket);
     log_notice(w->log, "The sentinel %.8s watches this server", s->id);
     beat(s, io_elapsed_us(w->io));
-    if (!io_timer_is_set(&w->beat)) io_timer_set(w->io, &w->beat, io_now_us(w->io) + BEAT_US);
+    if (!io_timer_is_set(&w->beat)) schedule_beat(w);
 }
 
 /* --- messages from the data thread --- */
