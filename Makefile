@@ -271,12 +271,18 @@ $(COMMON_LIB): $(call obj,$(COMMON_SRC)) $(GENERATED_OBJ) $(LLHTTP_OBJ)
 	$(archive)
 ifeq ($(BUILD)$(findstring clang,$(CC)),release)
 # Link-time optimisation is most of the build. With gcc, a partial link does it once for a library, and not again for each of its programs.
-$(OUT)/obj/server.o: $(call obj,$(SERVER_SRC)) $(COMMON_LIB)
+$(OUT)/obj/server.o: $(call obj,$(SERVER_SRC)) $(COMMON_LIB) $(OUT)/obj/hot_functions.ld
+$(OUT)/obj/server.o: private LAYOUT := -ffunction-sections -T $(OUT)/obj/hot_functions.ld
 $(OUT)/obj/proxy.o: $(call obj,$(PROXY_SRC)) $(COMMON_LIB)
 $(OUT)/obj/server.o $(OUT)/obj/proxy.o:
 	@echo "  LINK  $@"
-	@$(CC) $(CFLAGS_release) $(CFLAGS) -r -flinker-output=nolto-rel -o $@.part $^
+	@$(CC) $(CFLAGS_release) $(CFLAGS) -r -flinker-output=nolto-rel $(LAYOUT) -o $@.part $(filter-out %.ld,$^)
 	@objcopy --localize-hidden $@.part
+	@mv -f $@.part $@
+# The second pattern finds static functions and clones, whose names get a suffix.
+$(OUT)/obj/hot_functions.ld: server/loop/hot_functions.txt
+	@mkdir -p $(@D)
+	@{ echo 'SECTIONS { .text.hot : {'; sed -E '/^#/d; s/[^ ]+/*(.text.& .text.&.*)/g' $<; echo '} }'; } > $@.part
 	@mv -f $@.part $@
 $(SERVER_LIB) $(PROXY_LIB): $(OUT)/libtorc-%.a: $(OUT)/obj/%.o
 else
