@@ -237,8 +237,7 @@ def a_server_that_dies_in_the_middle_of_a_reply(world):
             if not part:
                 return
             data += part
-            if b"CAPA" in part:
-                s.sendall(b"-ERR unknown subcommand\r\n")
+            s.sendall(b"-ERR unknown subcommand\r\n" * part.count(b"CAPA"))
             while b"PING\r\n" in data:
                 data = data.replace(b"PING\r\n", b"", 1)
                 s.sendall(b"+PONG\r\n")
