@@ -10,7 +10,6 @@
 #include "common/base/clock.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/io/io_busy.h"
 #include "common/io/io_shm_int.h"
 #include <errno.h>
 #include <stdio.h>
@@ -26,8 +25,6 @@
 #define JOB_THREADS_MAX     2
 #define TIMER_ARITY         4
 #define STANDSTILL_MAX_US   1000000
-#define OPERATION_US_MAX    20  /* of the kernel's CPU time, with cold caches */
-#define BYTES_PER_US_MIN    200 /* that it copies */
 
 /* --- making and ending a loop --- */
 
@@ -196,17 +193,13 @@ static void run_timers(struct io *io) {
     }
 }
 
-static uint64_t bytes_moved(const struct io *io) {
-    return io->stats.recv_bytes + io->stats.send_bytes;
-}
-
 int io_turn(struct io *io, int64_t timeout_us) {
     must(!io->in_turn);
     io->in_turn = true;
     io->callbacks = 0;
     io->turn++;
     io->stats.turns++;
-    io->bytes_before_turn = bytes_moved(io);
+    io->bytes_before_turn = io->stats.recv_bytes + io->stats.send_bytes;
     io_bufs_relax(&io->bufs, io->turn);
     io_streams_before_wait(io);
     int64_t due_us = io_timers_next(io);
@@ -233,12 +226,6 @@ int io_turn(struct io *io, int64_t timeout_us) {
     io_streams_after(io);
     io->in_turn = false;
     return io->callbacks;
-}
-
-/* One system call submits, sleeps and completes, so its share is estimated from what it has done. */
-int64_t io_busy_us_max(const struct io *io, int64_t now_us) {
-    int64_t copying_us = (int64_t)(bytes_moved(io) - io->bytes_before_turn) / BYTES_PER_US_MIN;
-    return (int64_t)(io->callbacks + 1) * OPERATION_US_MAX + copying_us + now_us - io->woke_us;
 }
 
 int64_t io_now_us(const struct io *io) {
