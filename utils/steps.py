@@ -107,10 +107,10 @@ FIXTURE_NEEDS = {"peer|redis7|redis8|redis8_with|valkey|redisvl_python": PEERS, 
 # Steps of pytest_files(), by the beginning of their names.
 BUSY_FILES = ("matrix", "laws", "applications", "compression", "differential", "memory", "proxy-messages", "scaling-grow", "view-browser",
               "manual-website", "monitoring-alerts", "disk-paths", "disk-large_requests", "disk-working_memory", "beside",
-              "backup-own_backup", "backup-slow_readers", "known-pools")
+              "backup-own_backup", "backup-slow_readers", "known-pools", "crash")
 # These measure or use the programs as they are shipped, as do tests with the last release. All others use the debug build.
 RELEASE_FILES = ("applications", "compression", "containers", "differential", "interop", "manual", "memory", "scaling-grow",
-                 "scaling-make_cluster", "search-libraries", "security", "sketches", "view-browser", "beside")
+                 "scaling-make_cluster", "search-libraries", "security", "sketches", "view-browser", "beside", "crash", "proxy-pools")
 LONG_FILES = ("laws", "matrix", "deployment", "sites", "migration", "manual-upgrade")
 
 
@@ -159,7 +159,7 @@ BUILD_RELEASED = computes("build-released", "utils/build-released", timeout_s=HO
 BUILD_LATEST_RELEASE = computes("build-latest-release", "utils/build-released --latest", timeout_s=HOUR, cores=CORES)
 BUILD_SIXTH_RELEASE = computes("build-sixth-release", "utils/build-released --sixth", timeout_s=HOUR, cores=CORES)
 BUILD_FOURTH_RELEASE = computes("build-fourth-release", "utils/build-released --fourth", timeout_s=HOUR, cores=CORES)
-BUILD_NPM = Step("build-npm", Kind.WAITS, 600, "tests/interop/run --install")
+BUILD_NPM = Step("build-npm", Kind.WAITS, 600, "deps/npm interop")
 BUILD_PEERS = Step("build-peers", Kind.WAITS, 600, "deps/peers")
 
 QEMU = "qemu-aarch64"
@@ -182,11 +182,10 @@ TEST = seeded(FIXED_SEED, [
     BUILD_NPM,
     waits("tcl-debug-io_uring", "tests/tcl/run --quiet --server build/debug/torc-server --engine io_uring --tags -timing "
           "--seed %d" % FIXED_SEED, PROGRAMS),
-    quick_tests("cluster", " ".join(CLUSTER_FOLDERS)),
-    quick_tests("other", " --ignore ".join(["tests", *CLUSTER_FOLDERS])),
-    waits("quick-proxy", "tests/proxy/run --untimed --build build/debug", PROGRAMS, REDIS),
-    waits("quick-crash", "tests/crash/run --server build/debug/torc-server --rounds 3 --seed %d" % FIXED_SEED, PROGRAMS),
-    waits("quick-clients", "tests/interop/run --server build/debug/torc-server", PROGRAMS + NPM),
+    quick_tests("cluster", " ".join([*CLUSTER_FOLDERS, "--ignore tests/proxy/cases"])),
+    quick_tests("other", " --ignore ".join(["tests", "tests/interop", *CLUSTER_FOLDERS])),
+    quick_tests("proxy", "tests/proxy/cases"),
+    quick_tests("clients", "tests/interop"),
     waits("commands", "tests/unit/commands/compare_with_redis.py --start build/debug/torc-server", PROGRAMS, REDIS),
     BUILD_UNITS,
     waits("unit", "utils/run-cmocka --without keyspace/walk_test build/debug/tests/unit", UNITS),
@@ -220,7 +219,7 @@ SIM_SEEDS = "TORC_SIM_SEEDS=%%d TORC_SIM_FIRST=%d %s" % (SEED, NO_PLANTS)
 TEST_FULL = seeded(SEED, [
     BUILD_PROGRAMS,
     BUILD_NPM,
-    Step("build-npm-applications", Kind.WAITS, 600, "tests/interop/run --install applications"),
+    Step("build-npm-applications", Kind.WAITS, 600, "deps/npm applications"),
     BUILD_PEERS,
     build("planted", "debug", "build/debug/torc-server-planted", PROGRAMS),
     BUILD_RELEASE,
@@ -236,22 +235,15 @@ TEST_FULL = seeded(SEED, [
     build("kernels-arm64", "arm64", "build/arm64/tests/unit/kernels/kernels_test", ("build-foreign",), QEMU),
     computes("kernels-arm64", RUN_ON_ARM64 + " --only kernels_test build/arm64/tests/unit", ("build-kernels-arm64",), tool=QEMU),
     *ON_OLDEST_X86,
-    waits("proxy-pools", "tests/proxy/pools", RELEASE, tool="nutcracker"),
     waits("exchange-replication", "pytest-3 tests/interop/exchange/test_replication.py", RELEASE + PEERS, REDIS),
     waits("operator", OPERATOR % (12 * SEED), PROGRAMS, timeout_s=HOUR),
     waits("cold-operator", OPERATOR % (12 * SEED + 6), PROGRAMS, timeout_s=HOUR),
     *pytest_files(),
     waits("seeded-unit", "utils/run-cmocka build/debug/tests/unit", UNITS),
-    waits("interop-cluster", "tests/interop/cluster/run --server build/release/torc-server", RELEASE + NPM),
-    waits("interop-proxy", "tests/interop/plain", RELEASE + NPM),
+    waits("interop-cluster", "pytest-3 tests/interop/cluster", RELEASE + NPM),
     waits("interop-encrypted", "pytest-3 tests/interop/encrypted", RELEASE + NPM, REDIS),
     waits("interop-guided", "pytest-3 tests/interop/guided", RELEASE + NPM),
-    waits("exchange", "tests/interop/exchange/run --seed %d" % SEED, RELEASE, REDIS),
-    waits("exchange-aof", "tests/interop/exchange/aof --seed %d" % SEED, RELEASE, REDIS),
-    *(waits("%s-%s" % (name, peer), "tests/interop/exchange/%s --peer %s --seed %d" % (script, peer, SEED), RELEASE + PEERS)
-      for name, script in (("exchange", "run"), ("exchange-aof", "aof")) for peer in ("redis8", "valkey")),
-    waits("exchange-peers", "pytest-3 tests/interop/exchange --ignore tests/interop/exchange/test_replication.py",
-          RELEASE + PEERS),
+    waits("exchange", "pytest-3 tests/interop/exchange --ignore tests/interop/exchange/test_replication.py", RELEASE + PEERS, REDIS),
     busy("differential", "env " + DIFFERENTIAL, RELEASE),
     busy("cold-differential", "env TORC_TEST_ALL_COLD=1 " + DIFFERENTIAL, RELEASE),
     busy("cold-tcl", "tests/tcl/run --quiet --cold --seed %d" % SEED, RELEASE),
@@ -261,8 +253,7 @@ TEST_FULL = seeded(SEED, [
     waits("tcp-transactions", OVER_TCP + "tests/transactions/test_faults.py -k die", RELEASE),
     busy("proxy-tcl-shards", "tests/proxy/tcl --shards 3", RELEASE),
     busy("instructions", "tests/bench/instructions", RELEASE),
-    busy("crash", "tests/crash/run --rounds 10 --seed %d" % SEED, RELEASE),
-    busy("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),
+    busy("proxy-asan", "pytest-3 tests/proxy/cases --build build/asan --engine epoll", ASAN, tool=REDIS),
     busy("memory-compaction-asan", "pytest-3 tests/memory/test_compaction.py --build build/asan", ASAN),
     tcl("asan", "epoll", "--seed %d" % SEED, 1200),
     simulation("sim-sentinel", SIM_SEEDS % 3, "build/debug/tests/sim/sentinel", SIMS),
@@ -300,10 +291,9 @@ SOAK = [
     alone("bench-selftest", "tests/bench/selftest", RELEASE, writes="release"),
     alone("differential-selftest", "tests/differential/selftest", RELEASE, writes="release"),
     waits("commands-release", "tests/unit/commands/compare_with_redis.py --start build/release/torc-server", RELEASE, REDIS),
-    waits("interop-release", "tests/interop/run --server build/release/torc-server", RELEASE + NPM),
-    waits("interop-proxy-redis", "tests/interop/plain --server redis-server", RELEASE + NPM, REDIS),
+    waits("interop-proxy-redis", "pytest-3 tests/interop/test_plain.py --server redis-server", RELEASE + NPM, REDIS),
     waits("interop-guided-redis", "pytest-3 tests/interop/guided --server /usr/bin/redis-server", RELEASE + NPM, REDIS),
-    waits("proxy-release", "tests/proxy/run", RELEASE, REDIS),
+    waits("proxy-release", "pytest-3 tests/proxy/cases", RELEASE, REDIS),
     alone("proxy-tcl", "tests/proxy/tcl", RELEASE),
     alone("memory-large-writes-asan", "pytest-3 tests/memory/test_large_writes.py --build build/asan", ASAN),
     alone("compression-asan", "pytest-3 tests/compression --build build/asan", ASAN),
@@ -315,8 +305,8 @@ SOAK = [
     tcl("release", "io_uring", timeout_s=HOUR),
     tcl("release", "epoll", timeout_s=HOUR),
     alone("cold-tcl-asan", "tests/tcl/run --quiet --cold --server build/asan/torc-server --engine epoll", ASAN, HOUR),
-    alone("crash-always", "tests/crash/run --rounds 1000 --policy always", RELEASE, HOUR),
-    alone("crash-others", "tests/crash/run --rounds 200 --policy everysec --policy no", RELEASE, HOUR),
+    alone("crash-always", "env TORC_TEST_ROUNDS=100 pytest-3 tests/crash -k always", RELEASE, HOUR),
+    alone("crash-others", "env TORC_TEST_ROUNDS=20 pytest-3 tests/crash -k 'not always'", RELEASE, HOUR),
     alone("interop-sentinel", "env TORC_TEST_ROUNDS=4 pytest-3 tests/interop/test_sentinel.py --server redis-server", RELEASE,
           HOUR, REDIS),
     alone("failover", "env TORC_TEST_ROUNDS=34 pytest-3 tests/failover/test_failover.py", RELEASE, HOUR),

@@ -1,4 +1,4 @@
-"""What libraries with a local cache rely on, beyond the modes of CLIENT TRACKING in cases/caching.py."""
+"""What libraries with a local cache rely on, beyond the modes of CLIENT TRACKING in cases/test_caching.py."""
 import select
 
 import pytest

@@ -1,5 +1,4 @@
 // ioredis has no cache of its own: one connection is subscribed, and the others redirect their invalidations to it.
-// needs: CLIENT TRACKING OFF
 "use strict";
 const Redis = require("ioredis");
 const { assert, port, test, until, run } = require("../check");

@@ -1,5 +1,4 @@
 // node-redis with its own client-side cache.
-// needs: CLIENT TRACKING OFF
 "use strict";
 const { createClient } = require("redis");
 const { BasicClientSideCache } = require("@redis/client/dist/lib/client/cache");

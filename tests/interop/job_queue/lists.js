@@ -1,5 +1,4 @@
 // A job queue over lists: BLMOVE into a list of what a worker is at, so that no job is lost with a worker.
-// needs: BLMOVE a b left left x
 "use strict";
 const Redis = require("ioredis");
 const { assert, port, test, until, run } = require("../check");

@@ -1,6 +1,4 @@
 // A job queue over a stream: a consumer group remembers who is at what, and others claim what a dead worker left.
-// needs: XREADGROUP GROUP g c STREAMS s >
-// needs: XAUTOCLAIM s g c 0 0
 "use strict";
 const Redis = require("ioredis");
 const { assert, port, test, until, run } = require("../check");

@@ -1,5 +1,4 @@
 // Bee-Queue, over the client that it brings: jobs, delays, retries.
-// needs: EVAL "return 1" 0
 "use strict";
 const BeeQueue = require("bee-queue");
 const Redis = require("ioredis");

@@ -1,5 +1,4 @@
 // BullMQ: jobs at once and later, again after a failure, in flows and at a limited rate; a worker that dies.
-// needs: EVAL "return 1" 0
 "use strict";
 const { FlowProducer, Queue, QueueEvents, Worker } = require("bullmq");
 const Redis = require("ioredis");

@@ -1,5 +1,4 @@
 // redlock: one holder at a time, and a lock that is never released expires.
-// needs: EVAL "return 1" 0
 "use strict";
 const Redlock = require("redlock");
 const Redis = require("ioredis");

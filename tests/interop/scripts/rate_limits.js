@@ -1,5 +1,4 @@
 // rate-limiter-flexible, by both clients that it supports: no more requests than allowed, however many ask at once.
-// needs: EVAL "return 1" 0
 "use strict";
 const { RateLimiterRedis } = require("rate-limiter-flexible");
 const Redis = require("ioredis");

@@ -3,14 +3,15 @@
 import socket
 import threading
 
+import pytest
 import redis
 
-from checks import equal, on_both_threads, read_exactly, refused, test, timed_test
-from world import PATIENCE_S, wait_until
+from proxy.checks import equal, on_both_threads, read_exactly, refused
+from proxy.world import PATIENCE_S, wait_until
 
 
-@test
-def transactions_within_a_shard(world):
+@pytest.mark.quick
+def test_transactions_within_a_shard(world):
     r = world.client()
     p = r.pipeline()
     p.set("{x}a", 1).incr("{x}a").get("{x}a")
@@ -27,8 +28,8 @@ def transactions_within_a_shard(world):
     s.close()
 
 
-@test
-def a_watched_key_stops_exec(world):
+@pytest.mark.quick
+def test_a_watched_key_stops_exec(world):
     r, other = world.client(), world.client()
     with r.pipeline() as p:
         p.watch("{w}a")
@@ -55,8 +56,8 @@ def a_watched_key_stops_exec(world):
     s.close()
 
 
-@test
-def what_is_watched_stays_so_in_another_database(world):
+@pytest.mark.quick
+def test_what_is_watched_stays_so_in_another_database(world):
     r = world.client(single_connection_client=True)
     for command in (("WATCH", "moved-on"), ("SELECT", 3), ("MULTI",), ("SET", "moved-on", 3)):
         r.execute_command(*command)
@@ -72,8 +73,8 @@ def what_is_watched_stays_so_in_another_database(world):
     assert seen.endswith(b"+QUEUED\r\n*1\r\n%0\r\n"), seen
 
 
-@test
-def a_blocked_client_is_served_and_forgotten(world):
+@pytest.mark.quick
+def test_a_blocked_client_is_served_and_forgotten(world):
     r, other = world.client(), world.client()
     thread = threading.Thread(target=lambda: world.client().bzpopmin("blocked", 10))
     thread.start()
@@ -90,8 +91,8 @@ def a_blocked_client_is_served_and_forgotten(world):
     wait_until(lambda: server.info("clients")["blocked_clients"] == 0, "the server forgets who went away")
 
 
-@test
-def connections_that_nobody_blocks_on_are_few(world):
+@pytest.mark.quick
+def test_connections_that_nobody_blocks_on_are_few(world):
     r = world.client()
     server = redis.Redis(port=world.owner(r, "crowded").port)
     before = server.info("clients")["connected_clients"]
@@ -111,8 +112,7 @@ def connections_that_nobody_blocks_on_are_few(world):
     wait_until(lambda: server.info("clients")["connected_clients"] <= before + 17 * threads, "most connections are closed")
 
 
-@timed_test
-def who_waits_is_not_idle(world):
+def test_who_waits_is_not_idle(world):
     r = world.client(single_connection_client=True)
     r.config_set("timeout", 1)
     try:
@@ -131,8 +131,8 @@ def who_waits_is_not_idle(world):
         world.client().config_set("timeout", 0)
 
 
-@test
-def clients_of_all_threads_are_listed_and_killed(world):
+@pytest.mark.quick
+def test_clients_of_all_threads_are_listed_and_killed(world):
     r = world.client(client_name="asker")
     others = [world.client(client_name="other:%d" % i, single_connection_client=True) for i in range(12)]
     ids = {o.client_id(): o for o in others}
@@ -155,8 +155,8 @@ def clients_of_all_threads_are_listed_and_killed(world):
         o.close()
 
 
-@test
-def replies_can_be_switched_off(world):
+@pytest.mark.quick
+def test_replies_can_be_switched_off(world):
     s = world.raw()
     s.sendall(b"CLIENT REPLY OFF\r\nSET quiet 1\r\nGET quiet\r\nPING\r\nMGET quiet none:1 none:2\r\nCLIENT REPLY ON\r\nGET quiet\r\n")
     wanted = b"+OK\r\n$1\r\n1\r\n"
@@ -170,8 +170,8 @@ def replies_can_be_switched_off(world):
     s.close()
 
 
-@test
-def a_pause_holds_clients_of_all_threads(world):
+@pytest.mark.quick
+def test_a_pause_holds_clients_of_all_threads(world):
     r = world.client()
     r.set("paused", 0)
     r.execute_command("CLIENT", "PAUSE", 100000, "WRITE")
@@ -195,8 +195,8 @@ def a_pause_holds_clients_of_all_threads(world):
     refused("timeout is negative", r.execute_command, "CLIENT", "PAUSE", -1)
 
 
-@test
-def a_blocked_client_is_unblocked_by_its_id(world):
+@pytest.mark.quick
+def test_a_blocked_client_is_unblocked_by_its_id(world):
     r = world.client()
     for how, wanted in (("TIMEOUT", b"*-1\r\n"), ("ERROR", b"-UNBLOCKED ")):
         s = world.raw()
@@ -208,8 +208,8 @@ def a_blocked_client_is_unblocked_by_its_id(world):
         s.close()
 
 
-@test
-def monitor_sees_the_commands_of_all_threads(world):
+@pytest.mark.quick
+def test_monitor_sees_the_commands_of_all_threads(world):
     watchers = [world.raw() for _ in range(4)]
     for w in watchers:
         w.sendall(b"MONITOR\r\n")

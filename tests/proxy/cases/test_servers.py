@@ -7,14 +7,15 @@ import tempfile
 import threading
 import time
 
+import pytest
 import redis
 
-from checks import equal, read_exactly, refused, test, timed_test
-from world import NAMES, PATIENCE_S, Process, free_ports, listening, wait_until
+from proxy.checks import equal, read_exactly, refused
+from proxy.world import NAMES, PATIENCE_S, Process, free_ports, listening, wait_until
 
 
-@test
-def a_server_that_is_down_is_told_at_once(world):
+@pytest.mark.quick
+def test_a_server_that_is_down_is_told_at_once(world):
     r = world.client()
     keys = ["down:%d" % i for i in range(60)]
     r.mset({k: k for k in keys})
@@ -41,8 +42,8 @@ def a_server_that_is_down_is_told_at_once(world):
     equal(r.get(hit[0]), b"again")
 
 
-@test
-def moved_is_followed(world):
+@pytest.mark.quick
+def test_moved_is_followed(world):
     """Real Redis in cluster mode, with the proxy's map wrong: everything belongs to the other server."""
     folder = tempfile.mkdtemp(prefix="torc-proxy-test.")
     ports = free_ports(5)
@@ -91,8 +92,7 @@ def moved_is_followed(world):
             node.end()
 
 
-@timed_test
-def a_server_that_takes_no_connections(world):
+def test_a_server_that_takes_no_connections(world):
     """What waited for one is refused, and not sent when it comes about after all."""
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder, socket.socket() as door:
         door.bind(("127.0.0.1", 0))
@@ -116,8 +116,8 @@ def a_server_that_takes_no_connections(world):
             proxy.end()
 
 
-@test
-def a_stopped_shard_holds_up_nobody_else(world):
+@pytest.mark.quick
+def test_a_stopped_shard_holds_up_nobody_else(world):
     """SIGSTOP under load: who needs it waits or is told, the others go on, and every reply is the right one."""
     r = world.client()
     r.flushall()
@@ -190,8 +190,8 @@ def a_stopped_shard_holds_up_nobody_else(world):
         raise failures[0]
 
 
-@test
-def a_server_that_cannot_save_serves_reads(world):
+@pytest.mark.quick
+def test_a_server_that_cannot_save_serves_reads(world):
     """It answers PING with MISCONF, and is neither left out of a map nor of a pool."""
     folder = tempfile.mkdtemp(prefix="torc-proxy-test.")
     ports = free_ports(3)
@@ -225,8 +225,8 @@ def a_server_that_cannot_save_serves_reads(world):
             process.end()
 
 
-@test
-def a_server_that_dies_in_the_middle_of_a_reply(world):
+@pytest.mark.quick
+def test_a_server_that_dies_in_the_middle_of_a_reply(world):
     """The client's connection ends: an error cannot follow half a reply."""
     port = free_ports(1)[0]
 
@@ -265,8 +265,8 @@ def a_server_that_dies_in_the_middle_of_a_reply(world):
             proxy.end()
 
 
-@test
-def slots_change_their_owner_under_load(world):
+@pytest.mark.quick
+def test_slots_change_their_owner_under_load(world):
     """Servers with slots, and maps that CLUSTER SETMAP hands to one after the other while clients count: the proxy follows
     their MOVED. A map moves no keys, so a counter begins anew where its slot has never been. While servers have different
     maps, two of them may point at each other; nobody is told."""
@@ -351,8 +351,7 @@ def slots_change_their_owner_under_load(world):
             process.end()
 
 
-@timed_test
-def servers_that_point_at_each_other_are_asked_again(world):
+def test_servers_that_point_at_each_other_are_asked_again(world):
     """A change of map that stops half-way: each of two servers says that the other one has the slots. Who asks waits until
     one of them takes them, in the order of its commands; when nobody does, it is told after request-timeout."""
     folder = tempfile.mkdtemp(prefix="torc-proxy-test.")
@@ -420,8 +419,8 @@ def servers_that_point_at_each_other_are_asked_again(world):
             process.end()
 
 
-@test
-def a_greeting_never_leaves_its_connection(world):
+@pytest.mark.quick
+def test_a_greeting_never_leaves_its_connection(world):
     """A server that answers SELECT with MOVED: the request is about that connection, and no other server gets it."""
     good = world.servers[0].port
 

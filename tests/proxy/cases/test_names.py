@@ -4,10 +4,11 @@ import os
 import subprocess
 import tempfile
 
+import pytest
 import redis
 
-from checks import equal, refused, test
-from world import free_ports, proxy_of, server_of, wait_until
+from proxy.checks import equal, refused
+from proxy.world import free_ports, proxy_of, server_of, wait_until
 
 LONG = ".".join(["redis-cluster-headless-of-a-long-name-%020d" % i for i in range(4)] + ["invalid"])
 
@@ -17,8 +18,8 @@ def key_of(r, low):
     return next(k for k in map(str, range(1000)) if (r.execute_command("CLUSTER", "KEYSLOT", k) < 8192) == low)
 
 
-@test
-def moved_may_contain_a_host_name(world):
+@pytest.mark.quick
+def test_moved_may_contain_a_host_name(world):
     """The servers' map has host names and the proxy's map is stale. The client never sees MOVED."""
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
         a, b = free_ports(2)
@@ -36,8 +37,8 @@ def moved_may_contain_a_host_name(world):
             assert r.info("stats")["proxy_redirected"]
 
 
-@test
-def an_unresolvable_name_does_not_affect_other_shards(world):
+@pytest.mark.quick
+def test_an_unresolvable_name_does_not_affect_other_shards(world):
     """That includes a name of 253 characters, the most that DNS allows."""
     name = ("x" * (253 - len(LONG) - 1)) + "." + LONG
     equal(len(name), 253)
@@ -54,8 +55,8 @@ def an_unresolvable_name_does_not_affect_other_shards(world):
             assert told.get(True) and "two" in told["refused"], told
 
 
-@test
-def a_name_may_resolve_to_a_new_address(world):
+@pytest.mark.quick
+def test_a_name_may_resolve_to_a_new_address(world):
     """/etc/hosts changes, as DNS does when a container is replaced. The test needs mount namespaces."""
     if subprocess.run(["unshare", "-m", "true"], stderr=subprocess.DEVNULL, check=False).returncode:
         return
@@ -88,8 +89,8 @@ def a_name_may_resolve_to_a_new_address(world):
                 wait_until(lambda: [server_name(r) for r in clients] == [b"second"] * 2, "the new address is used")
 
 
-@test
-def a_name_without_a_port_is_refused(world):
+@pytest.mark.quick
+def test_a_name_without_a_port_is_refused(world):
     with proxy_of(world, "--shard", "one", "127.0.0.1:%d" % world.servers[0].port, "0-16383") as proxy:
         for wrong in "host", "host:0", "host:70000", ":1", "x" * 260 + ":1":
             refused("host:port", proxy.client().execute_command, "CONFIG", "SET", "shard", "one %s 0-16383" % wrong)

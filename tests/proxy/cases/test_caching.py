@@ -5,26 +5,22 @@ import os
 import shutil
 import tempfile
 
-from checks import equal, test
+import pytest
+
 from lib.resp import ErrorText, TextConnection
-from world import Process, World, answering, free_ports, proxy_of, server_of, wait_until
+from proxy.checks import equal
+from proxy.world import Process, World, answering, free_ports, proxy_of, server_of, wait_until
 
 
-def both(function):
-    """Registers a test twice: with our servers and with redis-server."""
-    def before_redis(world):
-        with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
-            build = world.proxy.command[0].rpartition("/")[0]
-            other = World(build, world.engine, folder, server=shutil.which("redis-server"))
-            try:
-                function(other)
-            finally:
-                other.end()
-
-    before_redis.__name__ = function.__name__ + "_before_redis"
-    test(function)
-    test(before_redis)
-    return function
+@pytest.fixture(params=["torc-server", "redis-server"], name="any_world")
+def world_of_each_server(request, world):
+    if request.param == "torc-server":
+        yield world
+        return
+    with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
+        other = World(os.path.dirname(world.proxy.command[0]), world.engine, folder, server=shutil.which("redis-server"))
+        yield other
+        other.end()
 
 
 @contextlib.contextmanager
@@ -55,11 +51,11 @@ def quiet(c, *others):
     return seen
 
 
-@both
-def a_key_that_was_read_is_invalidated_once(world):
-    r = world.client()
+@pytest.mark.quick
+def test_a_key_that_was_read_is_invalidated_once(any_world):
+    r = any_world.client()
     keys = ["once:%d" % i for i in range(6)]
-    with tracking(world) as c:
+    with tracking(any_world) as c:
         equal(c.run("CLIENT", "TRACKINGINFO"), {"flags": ["on"], "redirect": 0, "prefixes": []})
         equal(c.run("MGET", *keys), [None] * 6)
         for i in range(2):
@@ -81,10 +77,10 @@ def a_key_that_was_read_is_invalidated_once(world):
         equal((c.run("CLIENT", "GETREDIR"), c.run("CLIENT", "TRACKINGINFO")["flags"], c.take_pushes()), (-1, ["off"], []))
 
 
-@both
-def reads_in_scripts_and_transactions_are_tracked(world):
-    r = world.client()
-    with tracking(world) as c:
+@pytest.mark.quick
+def test_reads_in_scripts_and_transactions_are_tracked(any_world):
+    r = any_world.client()
+    with tracking(any_world) as c:
         for words in ["MULTI"], ["GET", "exec:{a}"], ["HGET", "exec:{a}2", "f"], ["EXEC"]:
             seen = c.run(*words)
         equal(seen, [None, None])
@@ -102,10 +98,10 @@ def reads_in_scripts_and_transactions_are_tracked(world):
     r.delete("exec:{a}", "exec:{a}2")
 
 
-@both
-def optin_and_optout(world):
-    r = world.client()
-    with tracking(world, "OPTIN") as c:
+@pytest.mark.quick
+def test_optin_and_optout(any_world):
+    r = any_world.client()
+    with tracking(any_world, "OPTIN") as c:
         c.run("GET", "opt:1")
         equal(c.run("CLIENT", "CACHING", "YES"), "OK")
         equal(c.run("CLIENT", "TRACKINGINFO")["flags"], ["on", "optin", "caching-yes"])
@@ -120,7 +116,7 @@ def optin_and_optout(world):
         equal(sorted(seen), [["opt:2"], ["{opt:4}a"], ["{opt:4}b"]])
         equal(c.take_pushes(), [])
         equal(c.run("CLIENT", "CACHING", "NO").startswith("ERR CLIENT CACHING NO is only valid"), True)
-    with tracking(world, "OPTOUT") as c:
+    with tracking(any_world, "OPTOUT") as c:
         equal(c.run("CLIENT", "CACHING", "NO"), "OK")
         c.run("GET", "opt:1")
         c.run("GET", "opt:2")
@@ -137,10 +133,10 @@ def optin_and_optout(world):
     r.delete("opt:1", "opt:2", "opt:3", "{opt:4}a", "{opt:4}b", "opt:5")
 
 
-@both
-def noloop_leaves_out_ones_own_changes(world):
-    r = world.client()
-    with tracking(world, "NOLOOP") as c, tracking(world, "NOLOOP") as other:
+@pytest.mark.quick
+def test_noloop_leaves_out_ones_own_changes(any_world):
+    r = any_world.client()
+    with tracking(any_world, "NOLOOP") as c, tracking(any_world, "NOLOOP") as other:
         for client in c, other:
             client.run("GET", "loop:1")
             client.run("GET", "loop:2")
@@ -149,7 +145,7 @@ def noloop_leaves_out_ones_own_changes(world):
         r.set("loop:2", 1)
         equal((c.next_push(), other.next_push()), (["invalidate", ["loop:2"]],) * 2)
         equal((c.take_pushes(), other.take_pushes()), ([], []))
-    with tracking(world, "BCAST", "NOLOOP", "PREFIX", "loop:") as c:
+    with tracking(any_world, "BCAST", "NOLOOP", "PREFIX", "loop:") as c:
         for i in range(10):
             c.run("SET", "loop:%d" % i, 1)
         r.set("loop:0", 2)
@@ -158,12 +154,12 @@ def noloop_leaves_out_ones_own_changes(world):
     r.delete(*["loop:%d" % i for i in range(10)])
 
 
-@both
-def prefixes(world):
+@pytest.mark.quick
+def test_prefixes(any_world):
     """Includes overlapping prefixes, which a server rejects on a single connection."""
-    r = world.client()
-    with tracking(world, "BCAST", "PREFIX", "p:a", "PREFIX", "p:b") as ab, tracking(world, "BCAST", "PREFIX", "p:") as p, \
-            tracking(world, "BCAST") as everything:
+    r = any_world.client()
+    with tracking(any_world, "BCAST", "PREFIX", "p:a", "PREFIX", "p:b") as ab, tracking(any_world, "BCAST", "PREFIX", "p:") as p, \
+            tracking(any_world, "BCAST") as everything:
         equal(sorted(ab.run("CLIENT", "TRACKINGINFO")["prefixes"]), ["p:a", "p:b"])
         for key in "p:a1", "q", "p:b", "p:c":
             r.set(key, 1)
@@ -178,15 +174,15 @@ def prefixes(world):
     r.delete("p:a1", "p:b", "q")
 
 
-@both
-def another_connection_gets_the_messages(world):
+@pytest.mark.quick
+def test_another_connection_gets_the_messages(any_world):
     """REDIRECT as RESP2 libraries use it: the subscribed connection may be on any thread."""
-    r = world.client()
-    listeners = [TextConnection("127.0.0.1", world.port, 2) for _ in range(8)]
+    r = any_world.client()
+    listeners = [TextConnection("127.0.0.1", any_world.port, 2) for _ in range(8)]
     for i, listener in enumerate(listeners):
         number = listener.run("CLIENT", "ID")
         equal(listener.run("SUBSCRIBE", "__redis__:invalidate"), ["subscribe", "__redis__:invalidate", 1])
-        with tracking(world, "REDIRECT", number, proto=2) as c:
+        with tracking(any_world, "REDIRECT", number, proto=2) as c:
             equal(c.run("CLIENT", "GETREDIR"), number)
             key = "redirected:%d" % i
             equal(c.run("GET", key), None)
@@ -196,9 +192,9 @@ def another_connection_gets_the_messages(world):
             r.delete(key)
             equal(listener.read_any(), ["message", "__redis__:invalidate", [key]])
         listener.close()
-    missing = TextConnection("127.0.0.1", world.port)
+    missing = TextConnection("127.0.0.1", any_world.port)
     equal(missing.run("CLIENT", "TRACKING", "ON", "REDIRECT", 99999), "ERR The client ID you want redirect to does not exist")
-    target = TextConnection("127.0.0.1", world.port)
+    target = TextConnection("127.0.0.1", any_world.port)
     number = target.run("CLIENT", "ID")
     equal(missing.run("CLIENT", "TRACKING", "ON", "REDIRECT", number), "OK")
     missing.run("GET", "redirected")
@@ -211,8 +207,8 @@ def another_connection_gets_the_messages(world):
     r.delete("redirected")
 
 
-@test
-def a_moved_slot_is_invalidated_without_any_request(world):
+@pytest.mark.quick
+def test_a_moved_slot_is_invalidated_without_any_request(world):
     """Redis invalidates the keys of a slot that it gave away, but not keys that were cached as missing."""
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
         ports, nodes = free_ports(5), []
@@ -250,8 +246,8 @@ def a_moved_slot_is_invalidated_without_any_request(world):
                 node.end()
 
 
-@test
-def bcast_covers_reads_from_replicas(world):
+@pytest.mark.quick
+def test_bcast_covers_reads_from_replicas(world):
     """As in libraries with a connection pool. A lagging replica may return the old value after the primary's invalidation."""
     with server_of(world) as primary, server_of(world, "--replicaof", "127.0.0.1 %d" % primary.port) as replica:
         wait_until(lambda: replica.client().info("replication")["master_link_status"] == "up", "the replica follows")
@@ -270,8 +266,8 @@ def bcast_covers_reads_from_replicas(world):
             reader.close()
 
 
-@test
-def a_pool_goes_on_without_a_server(world):
+@pytest.mark.quick
+def test_a_pool_goes_on_without_a_server(world):
     with server_of(world) as one, server_of(world) as two:
         pool = ["--pool", "one", "127.0.0.1:%d" % one.port, "--pool", "two", "127.0.0.1:%d" % two.port]
         with proxy_of(world, *pool, "--health-check-interval", "100") as proxy, tracking(proxy) as c, tracking(proxy, "BCAST") as b:
@@ -297,8 +293,8 @@ def a_pool_goes_on_without_a_server(world):
                     pass
 
 
-@test
-def servers_that_cannot_track(world):
+@pytest.mark.quick
+def test_servers_that_cannot_track(world):
     """Redis before 6.0 knows neither HELLO nor CLIENT TRACKING."""
     def old(words):
         if words[0].upper() == b"PING":

@@ -1,56 +1,37 @@
-#!/usr/bin/python3
-"""Plain clients before a proxy and three servers: redis-cli, redis-benchmark and redis-py here, and the test files of
-this folder, which do not know of a proxy, with ioredis and node-redis.
+"""Plain clients before a proxy and three servers: redis-cli, redis-benchmark, redis-py, and the applications of this folder.
 
-Starts servers and proxy on free ports and ends them by their process ids. `--server redis-server` puts Debian's Redis
-behind the proxy, each on its own and not in cluster mode. Ends in `N passed, N failed`.
-"""
-import argparse
-import os
+`--server redis-server` puts Debian's Redis behind the proxy, each on its own and not in cluster mode."""
+import pathlib
 import re
-import shutil
 import subprocess
-import sys
-import tempfile
 import threading
 
+import pytest
 import redis
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), "proxy"))
-from world import ROOT, World  # noqa: E402
+from lib import javascript
+from proxy.checks import equal
+from proxy.world import NAMES, SLOTS
 
+HERE = pathlib.Path(__file__).parent
 CLIENT_TIMEOUT_S = 90
 # A busy machine lets a server wait for seconds; whether it is down is not the question here.
 PATIENT = ("--health-check-failures", "60", "--request-timeout", "60000")
-FILES_TIMEOUT_S = 300
-counts = {"passed": 0, "failed": 0}
+APPLICATIONS = sorted(str(path.relative_to(HERE)) for folder in ("session_store", "leaderboard", "scripts", "client_cache")
+                      for path in HERE.glob(folder + "/*.js"))
 
 
-def told(ok, name, why=""):
-    counts["passed" if ok else "failed"] += 1
-    print(("ok      %s" % name) if ok else ("FAILED  %s: %s" % (name, why)), flush=True)
-
-
-def check(name, function, *arguments):
-    try:
-        function(*arguments)
-        told(True, name)
-    except Exception as e:  # whatever the client raises
-        told(False, name, "%s: %s" % (type(e).__name__, e))
-
-
-def equal(seen, wanted):
-    if seen != wanted:
-        raise AssertionError("%.300r instead of %.300r" % (seen, wanted))
+@pytest.fixture(name="port")
+def proxy_port(sandbox):
+    shards = [word for name, slots in zip(NAMES, SLOTS) for word in ("--shard", name, sandbox.server().address, slots)]
+    return sandbox.proxy("--threads", 2, *PATIENT, *shards).port
 
 
 # ---- redis-py ----
 
 
-def redis_py(port, protocol):
-    r = redis.Redis(port=port, socket_timeout=CLIENT_TIMEOUT_S, decode_responses=True,
-                    **({"protocol": 3} if protocol == 3 else {}))
+def test_redis_py(port):
+    r = redis.Redis(port=port, socket_timeout=CLIENT_TIMEOUT_S, decode_responses=True)
     r.flushall()
     names = ["py:%d" % i for i in range(1000)]
     assert r.mset({name: name for name in names})
@@ -71,7 +52,7 @@ def redis_py(port, protocol):
     equal(r.zrange("z{1}", 0, -1, withscores=True)[0][1], 1.5)
 
 
-def redis_py_watch(port):
+def test_redis_py_watch(port):
     """Many threads count up one number by WATCH; none is lost."""
     def count():
         r = redis.Redis(port=port, socket_timeout=CLIENT_TIMEOUT_S)
@@ -87,7 +68,7 @@ def redis_py_watch(port):
     equal(redis.Redis(port=port).get("py:sum"), b"100")
 
 
-def redis_py_messages(port):
+def test_redis_py_messages(port):
     r = redis.Redis(port=port, socket_timeout=CLIENT_TIMEOUT_S)
     p = r.pubsub()
     p.subscribe("py:news", "py:weather")
@@ -100,7 +81,7 @@ def redis_py_messages(port):
     p.close()
 
 
-def redis_py_waits(port):
+def test_redis_py_waits(port):
     r = redis.Redis(port=port, socket_timeout=CLIENT_TIMEOUT_S)
     r.delete("py:queue", "py:stream")
     got = []
@@ -123,7 +104,7 @@ def tool(*words, text=None):
     return done.returncode, done.stdout.decode(errors="replace")
 
 
-def redis_cli(port):
+def test_redis_cli(port):
     cli = ["redis-cli", "-p", str(port)]
     for n in range(20):
         equal(tool(*cli, "set", "cli:%d" % n, str(n)), (0, "OK\n"))
@@ -135,20 +116,21 @@ def redis_cli(port):
     assert "moved" not in tool(*cli, "info")[1].lower()
 
 
-def redis_cli_pipe(port):
+def test_redis_cli_pipe(port):
     commands = b"".join(b"*3\r\n$3\r\nSET\r\n$%d\r\npipe:%d\r\n$1\r\nx\r\n" % (len("pipe:%d" % n), n) for n in range(5000))
     status, text = tool("redis-cli", "-p", str(port), "--pipe", text=commands)
     equal(status, 0)
     assert "errors: 0, replies: 5000" in text, text
 
 
-def redis_cli_bigkeys(port):
+def test_redis_cli_bigkeys(port):
+    redis.Redis(port=port).mset({"big:%d" % n: "x" * n for n in range(100)})
     status, text = tool("redis-cli", "-p", str(port), "--bigkeys")
     equal(status, 0)
-    assert re.search(r"Sampled \d+ keys in the keyspace!", text), text
+    assert re.search(r"Sampled 100 keys in the keyspace!", text), text
 
 
-def redis_benchmark(port):
+def test_redis_benchmark(port):
     status, text = tool("redis-benchmark", "-p", str(port), "-n", "5000", "-r", "1000", "-P", "16", "-c", "20", "--csv", "-t",
                         "ping,set,get,incr,lpush,rpop,sadd,hset,spop,zadd,zpopmin,lrange_100,mset")
     equal(status, 0)
@@ -156,47 +138,9 @@ def redis_benchmark(port):
     equal(len(re.findall(r'^"[^"]+","[0-9.]+"', text, re.M)), 15)
 
 
-def files(port, names):
-    for name in names:
-        done = subprocess.run([os.path.join(HERE, "run"), "--port", str(port), "--only", name],
-                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              timeout=FILES_TIMEOUT_S)
-        lines = done.stdout.decode(errors="replace").rstrip("\n").split("\n")
-        last = re.fullmatch(r"(\d+) passed, (\d+) failed, (\d+) skipped", lines[-1])
-        print("\n".join(lines[:-1] if last else lines), flush=True)
-        counts["passed"] += int(last[1]) if last else 0
-        counts["failed"] += int(last[2]) if last else 1
+# ---- libraries from npm ----
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default=os.path.join(ROOT, "build", "release"), help="folder of the programs")
-    parser.add_argument("--server", help="the program behind the proxy (default: torc-server of that folder)")
-    parser.add_argument("--only", help="test files whose name contains this text, and nothing else")
-    arguments = parser.parse_args()
-    build = os.path.abspath(arguments.build)
-    server = shutil.which(arguments.server) if arguments.server else os.path.join(build, "torc-server")
-    if not server:
-        print("error: there is no %s" % arguments.server, file=sys.stderr)
-        return 2
-    subprocess.run([os.path.join(HERE, "run"), "--install"], check=True, timeout=400)
-    with tempfile.TemporaryDirectory(prefix="torc-plain.") as folder:
-        world = World(build, "auto", folder, options=PATIENT, server=server)
-        try:
-            if not arguments.only:
-                check("redis-py", redis_py, world.port, 2)
-                check("redis-py's transactions", redis_py_watch, world.port)
-                check("redis-py's messages", redis_py_messages, world.port)
-                check("redis-py waits for lists and streams", redis_py_waits, world.port)
-                check("redis-cli", redis_cli, world.port)
-                check("redis-cli --pipe", redis_cli_pipe, world.port)
-                check("redis-cli --bigkeys", redis_cli_bigkeys, world.port)
-                check("redis-benchmark", redis_benchmark, world.port)
-            files(world.port, [arguments.only] if arguments.only else ["session_store", "leaderboard", "scripts", "client_cache"])
-        finally:
-            world.end()
-    print("%d passed, %d failed" % (counts["passed"], counts["failed"]))
-    return 1 if counts["failed"] else 0
-
-
-sys.exit(main())
+@pytest.mark.parametrize("name", APPLICATIONS)
+def test_an_application_works(sandbox, npm_packages, port, name):
+    javascript.run_checks(sandbox, HERE / name, {"TORC_PORT": str(port)})

@@ -1,15 +1,16 @@
 """Every shard has the scripts and functions, even one that joins later or has lost them."""
 
+import pytest
 import redis
 
-from checks import equal, refused, test
-from world import proxy_of, server_of, wait_until
+from proxy.checks import equal, refused
+from proxy.world import proxy_of, server_of, wait_until
 
 LIBRARY = "#!lua name=lib\nredis.register_function('hello', function(keys) return 'hello ' .. keys[1] end)"
 
 
-@test
-def a_shard_that_joins_later_knows_scripts_and_functions(world):
+@pytest.mark.quick
+def test_a_shard_that_joins_later_knows_scripts_and_functions(world):
     with server_of(world) as first, server_of(world) as second:
         one = "one 127.0.0.1:%d " % first.port
         with proxy_of(world, "--threads", "2", "--shard", *one.split(), "0-16383") as proxy:
@@ -25,8 +26,8 @@ def a_shard_that_joins_later_knows_scripts_and_functions(world):
             refused("No matching script", r.evalsha, "0" * 40, 1, key)
 
 
-@test
-def evalsha_is_not_overtaken_by_pipelined_commands(world):
+@pytest.mark.quick
+def test_evalsha_is_not_overtaken_by_pipelined_commands(world):
     """A server that may not halt runs the later commands, so the client gets NOSCRIPT. The script is loaded for the next call."""
     for rights, expected in ("+client|capa", b"scriptbehind"), ("-client|capa", b"behind"):
         with server_of(world) as first, server_of(world) as second:
@@ -40,8 +41,8 @@ def evalsha_is_not_overtaken_by_pipelined_commands(world):
                 wait_until(lambda: first.client().script_exists(digest) == [True], "the script is there")
 
 
-@test
-def a_script_meant_for_the_debugger_is_not_run(world):
+@pytest.mark.quick
+def test_a_script_meant_for_the_debugger_is_not_run(world):
     """redis-cli --ldb ignores the error of SCRIPT DEBUG and sends its script."""
     r = world.client(single_connection_client=True)
     r.set("orders", 1)

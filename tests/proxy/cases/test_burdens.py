@@ -6,14 +6,15 @@ import signal
 import socket
 import threading
 
+import pytest
 import redis
 
-from checks import equal, read_exactly, test
-from world import PATIENCE_S, proxy_of, wait_until
+from proxy.checks import equal, read_exactly
+from proxy.world import PATIENCE_S, proxy_of, wait_until
 
 
-@test
-def elements_popped_for_a_disconnected_client_are_requeued(world):
+@pytest.mark.quick
+def test_elements_popped_for_a_disconnected_client_are_requeued(world):
     """The proxy learns of the disconnect and of the popped element at the same time."""
     server = world.servers[0]
     with proxy_of(world, "--shard", "a", "127.0.0.1:%d" % server.port, "0-16383") as proxy:
@@ -48,8 +49,8 @@ def elements_popped_for_a_disconnected_client_are_requeued(world):
             r.delete("l", "z")
 
 
-@test
-def large_values_do_not_stall_other_clients(world):
+@pytest.mark.quick
+def test_large_values_do_not_stall_other_clients(world):
     """Other clients get many replies while one large value passes, in either direction."""
     r = world.client(single_connection_client=True)
     keys = ["large:%d" % i for i in range(100)]
@@ -94,8 +95,8 @@ def large_values_do_not_stall_other_clients(world):
     assert coming > 50 and going > 50, "%d and %d commands were answered meanwhile" % (coming, going)
 
 
-@test
-def memory_is_released_while_idle(world):
+@pytest.mark.quick
+def test_memory_is_released_while_idle(world):
     """Writes pile up for a stalled server and their clients leave. The memory is released without further traffic."""
     def resident(process):
         with open("/proc/%d/statm" % process.pid) as f:
@@ -129,8 +130,8 @@ def memory_is_released_while_idle(world):
         wait_until(lambda: resident(proxy.process) < before + (15 << 20), "it went back", 3 * PATIENCE_S)
 
 
-@test
-def all_clients_may_block_at_once(world):
+@pytest.mark.quick
+def test_all_clients_may_block_at_once(world):
     """Each blocked client needs its own server connection, and maxclients allows for that."""
     with proxy_of(world, "--shard", "a", "127.0.0.1:%d" % world.servers[0].port, "0-16383",
                   under=("prlimit", "--nofile=400:400")) as proxy:

@@ -5,10 +5,11 @@ import signal
 import tempfile
 import time
 
+import pytest
 import redis
 
-from checks import equal, refused, timed_test
-from world import PATIENCE_S, Process, free_ports, wait_until
+from proxy.checks import equal, refused
+from proxy.world import PATIENCE_S, Process, free_ports, wait_until
 
 
 class Replicated:
@@ -59,17 +60,11 @@ class Replicated:
             node.end()
 
 
-def with_each_server(function):
-    """The same test with Redis and with Torc behind the proxy."""
-    for server in "redis-server", "torc-server":
-        def one(world, server=server):
-            function(world, server)
-        one.__name__ = "%s_of_%s" % (function.__name__, server.replace("-", "_"))
-        timed_test(one)
+with_each_server = pytest.mark.parametrize("server", ["redis-server", "torc-server"])
 
 
 @with_each_server
-def reads_are_spread_by_policy(world, server):
+def test_reads_are_spread_by_policy(world, server):
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
         set_ = Replicated(world, server, folder)
         try:
@@ -104,7 +99,7 @@ def reads_are_spread_by_policy(world, server):
 
 
 @with_each_server
-def a_replica_that_stops_is_ejected_and_readmitted(world, server):
+def test_a_replica_that_stops_is_ejected_and_readmitted(world, server):
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
         set_ = Replicated(world, server, folder, "--read-policy", "replicas-first")
         try:

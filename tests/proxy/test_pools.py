@@ -1,32 +1,30 @@
-#!/usr/bin/python3
-"""The proxy before a hashing pool: where keys lie, who is left out and comes back, what copies and plans promise.
-
-Starts servers and proxies on free ports, compares placements with a running twemproxy, ends what it started by its
-process id. Ends in `N passed, N failed`.
-"""
+"""The proxy before a hashing pool: where keys lie, who is left out and comes back, what copies and plans promise."""
 
 import contextlib
 import http.client
 import os
 import re
 import selectors
+import shutil
 import signal
 import socket
 import subprocess
-import sys
 import threading
 import urllib.request
 
+import pytest
 import redis
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-import checks
-from checks import equal, refused, test
-from world import PATIENCE_S, Process, free_ports, wait_until
+from proxy.checks import equal, refused, shared_world
+from proxy.world import PATIENCE_S, Process, free_ports, wait_until
 
 NAMES = ("one", "two", "three", "four")
 HASHES = ("md5", "fnv1a_64", "fnv1_64", "fnv1a_32", "fnv1_32", "crc16", "crc32", "crc32a", "murmur", "jenkins",
           "one_at_a_time")
+
+
+def nutcracker():
+    return shutil.which("nutcracker") or pytest.skip("nutcracker is not installed")
 
 
 def close(seen, wanted, tolerance):
@@ -158,6 +156,11 @@ class Pool:
             raise AssertionError("ended badly: %s" % ", ".join(failed))
 
 
+@pytest.fixture(scope="module", name="pool")
+def shared_pool(request):
+    yield from shared_world(request, Pool)
+
+
 def fill(r, count):
     p = r.pipeline(transaction=False)
     for i in range(count):
@@ -172,8 +175,7 @@ def names(count):
 # ---- placement ----
 
 
-@test
-def weights_are_followed(pool):
+def test_weights_are_followed(pool):
     with pool.proxy(weights={"one": 1, "two": 2, "three": 5}, metrics=True) as proxy:
         r = proxy.client()
         fill(r, 4000)
@@ -204,8 +206,7 @@ def weights_are_followed(pool):
         close(float(re.search(r'^torc_proxy_pool_unevenness\{of="keys"\} ([\d.]+)$', text, re.M)[1]), most, 0.001)
 
 
-@test
-def commands_of_several_keys(pool):
+def test_commands_of_several_keys(pool):
     with pool.proxy() as proxy:
         r = proxy.client()
         equal(r.mset({k: k for k in names(200)}), True)
@@ -230,8 +231,7 @@ def commands_of_several_keys(pool):
         equal(r.blpop("{t}l", 1), (b"{t}l", b"1"))
 
 
-@test
-def tags_are_an_option(pool):
+def test_tags_are_an_option(pool):
     for lines, together in (((), True), (("pool-hash-tag $$",), False), (('pool-hash-tag ""',), False)):
         with pool.proxy(*lines) as proxy:
             r = proxy.client()
@@ -244,8 +244,7 @@ def tags_are_an_option(pool):
         equal(len(set(sum(pool.where().values(), []))), 1)
 
 
-@test
-def keys_lie_where_twemproxy_has_them(pool):
+def test_keys_lie_where_twemproxy_has_them(pool):
     weights = {"one": 1, "two": 2, "three": 5}
     stats, *free = free_ports(1 + len(HASHES))  # all at once, so that none comes twice
     ports = dict(zip(HASHES, free))
@@ -261,7 +260,7 @@ def keys_lie_where_twemproxy_has_them(pool):
             for server, weight in weights.items():
                 f.write("   - 127.0.0.1:%d:%d %s\n" % (pool.server(server).port, weight, server))
     log = os.path.join(pool.folder, "nutcracker.log")
-    twemproxy = subprocess.Popen(["nutcracker", "-c", path, "-o", log, "-a", "127.0.0.1", "-s", str(stats)])
+    twemproxy = subprocess.Popen([nutcracker(), "-c", path, "-o", log, "-a", "127.0.0.1", "-s", str(stats)])
     try:
         for number, (name, port) in enumerate(ports.items()):
             pool.flush()
@@ -334,8 +333,7 @@ def placed(port, keys):
     return [r.get(key) for key in keys]
 
 
-@test
-def one_file_serves_twemproxys_users(pool):
+def test_one_file_serves_twemproxys_users(pool):
     """Both proxies get the same nutcracker.yml, but for the ports to listen on. 25 servers of one weight have 39 digests
     each there; names are left out, and so is the port of one that listens on 11211."""
     theirs, ours, stats = free_ports(2), free_ports(2), free_ports(1)[0]
@@ -349,7 +347,7 @@ def one_file_serves_twemproxys_users(pool):
                 for i in range(25 - count, 25):
                     f.write("   - %s:%d:%d\n" % ("127.0.0.25" if i == 24 else "127.0.0.1", servers.ports[i], 1 if count == 25 else 1 + i % 3))
     log = os.path.join(pool.folder, "nutcracker.log")
-    twemproxy = subprocess.Popen(["nutcracker", "-c", paths[0], "-o", log, "-a", "127.0.0.1", "-s", str(stats)])
+    twemproxy = subprocess.Popen([nutcracker(), "-c", paths[0], "-o", log, "-a", "127.0.0.1", "-s", str(stats)])
     metrics = free_ports(2, in_a_row=True)[0]
     proxy = Process("yml-proxy", [os.path.join(pool.build, "torc-proxy"), paths[1], "--metrics-port", str(metrics)], ours[0],
                     pool.folder)
@@ -379,8 +377,7 @@ def one_file_serves_twemproxys_users(pool):
         twemproxy.wait(PATIENCE_S)
 
 
-@test
-def a_file_that_cannot_be_taken_names_the_line(pool):
+def test_a_file_that_cannot_be_taken_names_the_line(pool):
     path = os.path.join(pool.folder, "bad.yml")
     head = "a:\n  listen: 127.0.0.1:%d\n  redis: true\n" % free_ports(1)[0]
     tail = "  servers:\n   - 127.0.0.1:1:1 one\n"
@@ -394,8 +391,7 @@ def a_file_that_cannot_be_taken_names_the_line(pool):
         assert wanted in end.stderr, (wanted, end.stderr)
 
 
-@test
-def where_md5_is_forbidden_ketama_is_the_same(pool):
+def test_where_md5_is_forbidden_ketama_is_the_same(pool):
     conf, now, then = (os.path.join(pool.folder, name) for name in ("fips.cnf", "now.conf", "then.conf"))
     with open(conf, "w") as f:
         f.write("openssl_conf = init\n[init]\nalg_section = algorithms\n[algorithms]\ndefault_properties = fips=yes\n")
@@ -408,8 +404,7 @@ def where_md5_is_forbidden_ketama_is_the_same(pool):
     equal(plans[0], plans[1])
 
 
-@test
-def a_killed_server_is_left_out_and_taken_in_again(pool):
+def test_a_killed_server_is_left_out_and_taken_in_again(pool):
     with pool.proxy() as proxy:
         clients = proxy.on_both_threads()
         fill(clients[0], 600)
@@ -438,8 +433,7 @@ def a_killed_server_is_left_out_and_taken_in_again(pool):
             equal(pool.direct("two").get(k), b"again")
 
 
-@test
-def requests_find_out_as_well_as_checks(pool):
+def test_requests_find_out_as_well_as_checks(pool):
     with pool.proxy("health-check-interval 3600000", "pool-failure-limit 3") as proxy:
         r = proxy.client()
         fill(r, 100)
@@ -464,8 +458,7 @@ def requests_find_out_as_well_as_checks(pool):
             equal(proxy.state("three"), "out")
 
 
-@test
-def without_checks_it_comes_back_after_its_time(pool):
+def test_without_checks_it_comes_back_after_its_time(pool):
     with pool.proxy("health-check-interval 0", "pool-failure-limit 1", "pool-retry-timeout 300") as proxy:
         r = proxy.client()
         fill(r, 100)
@@ -480,8 +473,7 @@ def without_checks_it_comes_back_after_its_time(pool):
         equal(proxy.state("one") != "out", True)
 
 
-@test
-def a_stopped_server(pool):
+def test_a_stopped_server(pool):
     with pool.proxy("request-timeout 300") as proxy:
         r = proxy.client()
         fill(r, 100)
@@ -496,8 +488,7 @@ def a_stopped_server(pool):
         equal(b"new" in values and len(values) > 1, True)
 
 
-@test
-def nobody_is_left_out_where_that_is_not_wanted(pool):
+def test_nobody_is_left_out_where_that_is_not_wanted(pool):
     with pool.proxy("pool-auto-eject no") as proxy:
         r = proxy.client()
         fill(r, 200)
@@ -516,8 +507,7 @@ def nobody_is_left_out_where_that_is_not_wanted(pool):
         proxy.wait_state("one", "in")
 
 
-@test
-def when_all_are_gone_keys_say_so(pool):
+def test_when_all_are_gone_keys_say_so(pool):
     with pool.proxy() as proxy:
         r = proxy.client()
         with pool.down("one"), pool.down("two"), pool.down("three"):
@@ -532,8 +522,7 @@ def when_all_are_gone_keys_say_so(pool):
         fill(r, 20)
 
 
-@test
-def who_waits_at_a_server_that_goes_is_told(pool):
+def test_who_waits_at_a_server_that_goes_is_told(pool):
     with pool.proxy() as proxy:
         r = proxy.client()
         fill(r, 50)
@@ -555,8 +544,7 @@ def who_waits_at_a_server_that_goes_is_told(pool):
         proxy.wait_state("two", "in")
 
 
-@test
-def messages_go_on(pool):
+def test_messages_go_on(pool):
     with pool.proxy() as proxy:
         r = proxy.client()
         fill(r, 50)
@@ -590,8 +578,7 @@ def messages_go_on(pool):
 # ---- copies ----
 
 
-@test
-def copies_survive_a_killed_server(pool):
+def test_copies_survive_a_killed_server(pool):
     with pool.proxy("pool-copies 2") as proxy:
         clients = proxy.on_both_threads()
         r = clients[0]
@@ -628,8 +615,7 @@ def copies_survive_a_killed_server(pool):
         proxy.wait_state("two", "in")
 
 
-@test
-def a_read_outlives_its_server(pool):
+def test_a_read_outlives_its_server(pool):
     """It was under way when the server was left out, and the ring had changed when the connection broke."""
     with pool.proxy("pool-copies 2") as proxy:
         r = proxy.client(single_connection_client=True)
@@ -641,8 +627,7 @@ def a_read_outlives_its_server(pool):
                 equal(r.connection.read_response(), [b"%d" % i for i in range(100)])
 
 
-@test
-def writes_go_to_all_copies(pool):
+def test_writes_go_to_all_copies(pool):
     with pool.proxy("pool-copies 3") as proxy:
         r = proxy.client()
         equal(r.mset({k: 1 for k in names(100)}), True)
@@ -706,8 +691,7 @@ def check_reload(pool, proxy, weights, more=(), count=3000):
     return numbers, moves
 
 
-@test
-def a_reload_moves_what_the_plan_said(pool):
+def test_a_reload_moves_what_the_plan_said(pool):
     four = {"one": 1, "two": 1, "three": 1, "four": 1}
     three = {"one": 1, "two": 1, "three": 1}
     port = pool.server("four").port
@@ -725,8 +709,7 @@ def a_reload_moves_what_the_plan_said(pool):
         equal((numbers["moved"], moves), (0.0, {}))
 
 
-@test
-def a_reload_under_load_loses_nobody(pool):
+def test_a_reload_under_load_loses_nobody(pool):
     with pool.proxy() as proxy:
         ended = threading.Event()
         wrong, done = [], [0]
@@ -761,8 +744,7 @@ def a_reload_under_load_loses_nobody(pool):
         equal(wrong, [])
 
 
-@test
-def a_file_of_no_use_changes_nothing(pool):
+def test_a_file_of_no_use_changes_nothing(pool):
     with pool.proxy() as proxy:
         r = proxy.client()
         fill(r, 100)
@@ -785,8 +767,7 @@ def a_file_of_no_use_changes_nothing(pool):
         equal(r.mget(names(100)), [b"%d" % i for i in range(100)])
 
 
-@test
-def options_change_while_it_runs(pool):
+def test_options_change_while_it_runs(pool):
     with pool.proxy() as proxy:
         clients = proxy.on_both_threads()
         equal(clients[0].config_get("pool-*")["pool-distribution"], "ring")
@@ -801,6 +782,3 @@ def options_change_while_it_runs(pool):
         fill(clients[-1], 100)
         equal({len(v) for v in pool.where().values()}, {2})
         equal(clients[0].info("pool")["pool_hash"], "jenkins")
-
-
-checks.main(__doc__, Pool)

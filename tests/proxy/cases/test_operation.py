@@ -9,14 +9,15 @@ import tempfile
 import threading
 import urllib.request
 
+import pytest
 import redis
 
-from checks import equal, on_both_threads, refused, test
-from world import NAMES, PATIENCE_S, ROOT, SLOTS, Process, free_ports, proxy_of, wait_until
+from proxy.checks import equal, on_both_threads, refused
+from proxy.world import NAMES, PATIENCE_S, ROOT, SLOTS, Process, free_ports, proxy_of, wait_until
 
 
-@test
-def options_belong_to_the_proxy_or_to_the_shards(world):
+@pytest.mark.quick
+def test_options_belong_to_the_proxy_or_to_the_shards(world):
     r = world.client()
     servers = [redis.Redis(port=s.port) for s in world.servers]
     equal(r.config_get("port"), {"port": str(world.port)})
@@ -57,14 +58,16 @@ def options_belong_to_the_proxy_or_to_the_shards(world):
     stranger.sendall(b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$20000\r\n%s\r\n" % (b"x" * 20000))  # more than a stranger may send
     equal(stranger.recv(100), b"+OK\r\n")
     stranger.close()
+    for _ in range(100):
+        r.get("a")
     before = r.info("stats")["total_commands_processed"]
     assert before > 100, before
     r.config_resetstat()
     assert r.info("stats")["total_commands_processed"] < 100
 
 
-@test
-def info_adds_up_the_threads(world):
+@pytest.mark.quick
+def test_info_adds_up_the_threads(world):
     r = on_both_threads(world)
     r[0].config_resetstat()
     for c in r:
@@ -80,8 +83,8 @@ def info_adds_up_the_threads(world):
     refused("wants the name", r[0].execute_command, "INFO", "SHARD", "nine")
 
 
-@test
-def it_says_what_libraries_ask_of_a_server(world):
+@pytest.mark.quick
+def test_it_says_what_libraries_ask_of_a_server(world):
     r = world.client()
     equal((r.info("replication")["role"], r.info("memory")["maxmemory_policy"]), ("master", "noeviction"))
     equal((r.info("cluster"), r.info()["cluster_enabled"]), ({"cluster_enabled": 0}, 0))
@@ -94,8 +97,8 @@ def it_says_what_libraries_ask_of_a_server(world):
     refused("unknown subcommand", r.execute_command, "COMMAND", "FOO")
 
 
-@test
-def logs_of_all_shards_are_one(world):
+@pytest.mark.quick
+def test_logs_of_all_shards_are_one(world):
     r = world.client()
     r.slowlog_reset()
     r.config_set("latency-monitor-threshold", 1)
@@ -121,8 +124,8 @@ def logs_of_all_shards_are_one(world):
         r.config_set("slowlog-log-slower-than", 10000)
 
 
-@test
-def command_logs_and_hot_keys_of_all_shards_are_one(world):
+@pytest.mark.quick
+def test_command_logs_and_hot_keys_of_all_shards_are_one(world):
     r = world.client()
     call = r.execute_command
     keys = ["wide:%d" % i for i in range(8)]
@@ -155,8 +158,8 @@ def command_logs_and_hot_keys_of_all_shards_are_one(world):
     equal(call("HOTKEYS", "GET"), None)
 
 
-@test
-def client_filters_reach_all_threads(world):
+@pytest.mark.quick
+def test_client_filters_reach_all_threads(world):
     call = world.client().execute_command
     others = [world.client(client_name="filtered", db=i % 2, single_connection_client=True) for i in range(6)]
     others[0].execute_command("CLIENT", "CAPA", "redirect")
@@ -173,8 +176,8 @@ def client_filters_reach_all_threads(world):
     refused("ask the server itself", call, "CLIENT", "IMPORT-SOURCE", "ON")
 
 
-@test
-def tools_find_the_fields_that_they_read(world):
+@pytest.mark.quick
+def test_tools_find_the_fields_that_they_read(world):
     """By name, as agents of monitoring and libraries do."""
     r = world.client()
     r.set("field", 1)
@@ -212,8 +215,8 @@ def tools_find_the_fields_that_they_read(world):
     equal([name for name in names.split() if name not in stats], [])
 
 
-@test
-def the_reference_names_all(world):
+@pytest.mark.quick
+def test_the_reference_names_all(world):
     """docs/operations/monitoring.md: each metric. tests/manual/test_reference.py covers the options and INFO."""
     with open(os.path.join(ROOT, "docs", "operations", "monitoring.md")) as f:
         text = f.read()
@@ -230,8 +233,8 @@ def the_reference_names_all(world):
             equal([name for name in seen if name not in named and not name.startswith(families)], [])
 
 
-@test
-def the_metrics_page_is_text_whatever_names_are(world):
+@pytest.mark.quick
+def test_the_metrics_page_is_text_whatever_names_are(world):
     """And has each series once, though two names may look alike."""
     metrics = free_ports(1)[0]
     shards = []
@@ -249,8 +252,8 @@ def the_metrics_page_is_text_whatever_names_are(world):
         equal(len(heads), len(set(heads)))
 
 
-@test
-def prometheus_reads_the_numbers(world):
+@pytest.mark.quick
+def test_prometheus_reads_the_numbers(world):
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
         port, metrics = free_ports(2)
         proxy = Process("metrics-proxy", [world.proxy.command[0], "--port", str(port), "--bind", "127.0.0.1", "--threads", "2",
@@ -312,8 +315,8 @@ def prometheus_reads_the_numbers(world):
             proxy.end()
 
 
-@test
-def what_is_hot_is_told(world):
+@pytest.mark.quick
+def test_what_is_hot_is_told(world):
     clients = on_both_threads(world)
     r = clients[0]
     r.config_resetstat()
@@ -360,8 +363,8 @@ def what_is_hot_is_told(world):
     assert "hot_slot0" not in r.info("heat")
 
 
-@test
-def the_map_is_set_and_written(world):
+@pytest.mark.quick
+def test_the_map_is_set_and_written(world):
     """CONFIG SET of shards and replicas under load, with the checks of a file, and CONFIG REWRITE, which a restart reads."""
     world.client().flushall()
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:

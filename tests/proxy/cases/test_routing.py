@@ -8,14 +8,15 @@ import socket
 import tempfile
 import time
 
+import pytest
 import redis
 
-from checks import equal, read_exactly, refused, test, timed_test
-from world import PATIENCE_S, Process, free_ports, wait_until
+from proxy.checks import equal, read_exactly, refused
+from proxy.world import PATIENCE_S, Process, free_ports, wait_until
 
 
-@test
-def single_keys_reach_their_owner(world):
+@pytest.mark.quick
+def test_single_keys_reach_their_owner(world):
     r = world.client()
     for i in range(300):
         r.set("key:%d" % i, i)
@@ -26,8 +27,8 @@ def single_keys_reach_their_owner(world):
     equal(r.dbsize(), 300)
 
 
-@test
-def split_commands_keep_the_order(world):
+@pytest.mark.quick
+def test_split_commands_keep_the_order(world):
     r = world.client()
     names = ["m:%d" % i for i in range(100)]
     random.shuffle(names)
@@ -40,8 +41,8 @@ def split_commands_keep_the_order(world):
     refused("wrong number of arguments", r.execute_command, "MSET", "a", 1, "b")
 
 
-@test
-def keys_of_different_shards_say_crossslot(world):
+@pytest.mark.quick
+def test_keys_of_different_shards_say_crossslot(world):
     r = world.client()
     refused("CROSSSLOT", r.sunion, "a", "b")
     refused("CROSSSLOT", r.rename, "a", "b")
@@ -64,8 +65,8 @@ def keys_of_different_shards_say_crossslot(world):
     equal(r.smembers("{t}c"), {b"1", b"2"})
 
 
-@test
-def replies_come_in_the_order_of_a_pipeline(world):
+@pytest.mark.quick
+def test_replies_come_in_the_order_of_a_pipeline(world):
     p = world.client().pipeline(transaction=False)
     wanted = []
     for i in range(20000):
@@ -85,8 +86,7 @@ def replies_come_in_the_order_of_a_pipeline(world):
     equal(p.execute(), wanted)
 
 
-@timed_test
-def a_request_beside_a_reply_leaves_soon(world):
+def test_a_request_beside_a_reply_leaves_soon(world):
     """Such requests wait for the proxy's next turn, which must come by itself: a timer would take 50 ms."""
     s = world.raw()
     begin = time.monotonic()
@@ -97,8 +97,8 @@ def a_request_beside_a_reply_leaves_soon(world):
     s.close()
 
 
-@test
-def all_sizes_pass_whole(world):
+@pytest.mark.quick
+def test_all_sizes_pass_whole(world):
     r = world.client()
     for size in (0, 1, 1000, 16384, 100000, 3000000, 20000000):
         value = os.urandom(size)
@@ -109,8 +109,8 @@ def all_sizes_pass_whole(world):
     r.delete(*["size:%d" % n for n in (0, 1, 1000, 16384, 100000, 3000000, 20000000)])
 
 
-@test
-def bytes_in_pieces_and_inline_are_understood(world):
+@pytest.mark.quick
+def test_bytes_in_pieces_and_inline_are_understood(world):
     s = world.raw()
     text = b"*3\r\n$3\r\nSET\r\n$5\r\npiece\r\n$4\r\nwise\r\n*2\r\n$3\r\nGET\r\n$5\r\npiece\r\n"
     for i in range(len(text)):
@@ -124,8 +124,8 @@ def bytes_in_pieces_and_inline_are_understood(world):
     s.close()
 
 
-@test
-def resp3_types_are_the_servers(world):
+@pytest.mark.quick
+def test_resp3_types_are_the_servers(world):
     s = world.raw()
     s.sendall(b"HSET h3 f v\r\n")
     read_exactly(s, 4)
@@ -141,8 +141,8 @@ def resp3_types_are_the_servers(world):
     s.close()
 
 
-@test
-def databases_are_apart(world):
+@pytest.mark.quick
+def test_databases_are_apart(world):
     r, other = world.client(), world.client(db=3)
     r.set("where", "0")
     other.set("where", "3")
@@ -155,8 +155,8 @@ def databases_are_apart(world):
     s.close()
 
 
-@test
-def scan_sees_each_key_once(world):
+@pytest.mark.quick
+def test_scan_sees_each_key_once(world):
     r = world.client()
     r.flushall()
     names = {b"scan:%d" % i for i in range(3000)}
@@ -174,8 +174,8 @@ def scan_sees_each_key_once(world):
     equal(r.dbsize(), 0)
 
 
-@test
-def debug_goes_where_it_belongs(world):
+@pytest.mark.quick
+def test_debug_goes_where_it_belongs(world):
     r = world.client()
     r.flushall()
     equal(r.execute_command("DEBUG", "DIGEST"), b"0" * 40)
@@ -191,16 +191,16 @@ def debug_goes_where_it_belongs(world):
     refused("ask the server itself", r.execute_command, "DEBUG", "POPULATE", 10)
 
 
-@test
-def time_in_a_pipeline_is_read_after_what_is_before_it(world):
+@pytest.mark.quick
+def test_time_in_a_pipeline_is_read_after_what_is_before_it(world):
     pipeline = world.client().pipeline(transaction=False)
     before, _, after = pipeline.time().execute_command("DEBUG", "SLEEP", 0.05).time().execute()
     slept_us = (after[0] - before[0]) * 1000000 + after[1] - before[1]
     assert slept_us >= 50000, slept_us
 
 
-@test
-def wait_tells_of_the_shards_that_were_written_to(world):
+@pytest.mark.quick
+def test_wait_tells_of_the_shards_that_were_written_to(world):
     """Two shards of Redis: one with two replicas, the other with one."""
     folder = tempfile.mkdtemp(prefix="torc-proxy-test.")
     ports = free_ports(6)
@@ -275,8 +275,8 @@ def wait_tells_of_the_shards_that_were_written_to(world):
                 node.end()
 
 
-@test
-def waitaof_is_true_of_writes_on_other_connections(world):
+@pytest.mark.quick
+def test_waitaof_is_true_of_writes_on_other_connections(world):
     r = world.client(single_connection_client=True)
     refused("appendonly is disabled", r.execute_command, "WAITAOF", 1, 0, 0)
     equal(r.execute_command("CONFIG", "SET", "appendonly", "yes", "SHARD"), b"OK")

@@ -7,14 +7,15 @@ import socket
 import tempfile
 import threading
 
+import pytest
 import redis
 
-from checks import equal, read_exactly, test, timed_test
-from world import PATIENCE_S, Process, free_ports, listening, wait_until
+from proxy.checks import equal, read_exactly
+from proxy.world import PATIENCE_S, Process, free_ports, listening, wait_until
 
 
-@test
-def many_clients_get_their_own_replies(world):
+@pytest.mark.quick
+def test_many_clients_get_their_own_replies(world):
     failures = []
 
     def work(number):
@@ -41,8 +42,8 @@ def many_clients_get_their_own_replies(world):
         raise failures[0]
 
 
-@test
-def one_who_reads_nothing_costs_little(world):
+@pytest.mark.quick
+def test_one_who_reads_nothing_costs_little(world):
     r = world.client()
     r.set("fat", "x" * 10000)
     before = r.info("memory")["proxy_used_memory"]
@@ -57,8 +58,8 @@ def one_who_reads_nothing_costs_little(world):
     s.close()
 
 
-@test
-def replies_before_their_turn_count_as_unread(world):
+@pytest.mark.quick
+def test_replies_before_their_turn_count_as_unread(world):
     r = world.client()
     slow = "slow"
     large = next("large:%d" % i for i in range(100) if world.owner(r, "large:%d" % i) is not world.owner(r, slow))
@@ -73,8 +74,8 @@ def replies_before_their_turn_count_as_unread(world):
         r.config_set("client-output-buffer-limit", "normal 0 0 0")
 
 
-@test
-def a_burst_of_replies_leaves_little_behind(world):
+@pytest.mark.quick
+def test_a_burst_of_replies_leaves_little_behind(world):
     r = world.client()
     slow = "slow"
     other = next("other:%d" % i for i in range(100) if world.owner(r, "other:%d" % i) is not world.owner(r, slow))
@@ -92,9 +93,9 @@ def a_burst_of_replies_leaves_little_behind(world):
     wait_until(lambda: r.info("memory")["proxy_used_memory"] < before + (20 << 20), "memory is given back")
 
 
-@test
-def ten_thousand_clients(world):
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+@pytest.mark.quick
+def test_ten_thousand_clients(world):
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     count = min(10000, hard - 1000)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
@@ -163,8 +164,7 @@ def is_served(client, value):
     return True
 
 
-@timed_test
-def hostile_servers_and_clients_do_no_harm(world):
+def test_hostile_servers_and_clients_do_no_harm(world):
     """Broken replies to every kind of request, broken requests: the proxy goes on, and a healthy shard is served."""
     rng = random.Random(int(os.environ.get("TORC_TEST_SEED", "5")))
     replies = [b"+OK\r\n", b"$3\r\nabc\r\n", b"*2\r\n$1\r\na\r\n$-1\r\n", b":12\r\n", b"-ERR no\r\n", b"*0\r\n", b"$-1\r\n",

@@ -4,10 +4,11 @@ import signal
 import socket
 import time
 
+import pytest
 import redis
 
-from checks import equal, read_exactly, refused, test, timed_test
-from world import answering, proxy_of, server_of, wait_until
+from proxy.checks import equal, read_exactly, refused
+from proxy.world import answering, proxy_of, server_of, wait_until
 
 QUICK = "--health-check-interval", "20"
 
@@ -23,8 +24,8 @@ def checked(seen, times):
     wait_until(lambda: seen.count(b"PING") >= begin + times, "it is checked")
 
 
-@test
-def resp3_on_an_old_server_fails_only_for_resp3_clients(world):
+@pytest.mark.quick
+def test_resp3_on_an_old_server_fails_only_for_resp3_clients(world):
     seen = []
 
     def old_redis(words):
@@ -46,8 +47,8 @@ def resp3_on_an_old_server_fails_only_for_resp3_clients(world):
         equal((state(r), r.info("shards")["shard0"]["connects"]), ("up", connects))
 
 
-@test
-def a_missing_database_fails_only_for_clients_that_select_it(world):
+@pytest.mark.quick
+def test_a_missing_database_fails_only_for_clients_that_select_it(world):
     with server_of(world, "--databases", "4") as server, \
          proxy_of(world, *QUICK, "--shard", "a", "127.0.0.1:%d" % server.port, "0-16383") as proxy:
         r, far = proxy.client(single_connection_client=True), proxy.client(db=9, single_connection_client=True)
@@ -59,8 +60,8 @@ def a_missing_database_fails_only_for_clients_that_select_it(world):
         equal((far.get("k"), r.get("k")), (None, b"49"))
 
 
-@test
-def auth_uses_the_form_that_the_server_knows(world):
+@pytest.mark.quick
+def test_auth_uses_the_form_that_the_server_knows(world):
     """Before Redis 6, AUTH took no user name."""
     def wants(password):
         def answer(words):
@@ -75,8 +76,8 @@ def auth_uses_the_form_that_the_server_knows(world):
             equal(proxy.client().set("k", "v"), True)
 
 
-@test
-def info_uses_the_form_that_the_server_knows(world):
+@pytest.mark.quick
+def test_info_uses_the_form_that_the_server_knows(world):
     """Before Redis 7, INFO took at most one section."""
     def answer(words):
         if words[0].upper() != b"INFO":
@@ -88,8 +89,8 @@ def info_uses_the_form_that_the_server_knows(world):
             equal(proxy.client().info(section)["used_memory"], 7)
 
 
-@test
-def an_error_is_a_sign_of_life(world):
+@pytest.mark.quick
+def test_an_error_is_a_sign_of_life(world):
     def says(error, seen):
         def answer(words):
             seen.append(words[0].upper())
@@ -112,8 +113,8 @@ def an_error_is_a_sign_of_life(world):
                     equal((state(r), r.info("shards")["shard0"]["ejections"]), ("up", 0))
 
 
-@test
-def a_server_that_is_back_serves_at_once(world):
+@pytest.mark.quick
+def test_a_server_that_is_back_serves_at_once(world):
     """If the server was not ejected, requests need not wait for a health check."""
     with server_of(world) as server, \
          proxy_of(world, "--pool", "a", "127.0.0.1:%d" % server.port, "--pool-auto-eject", "no",
@@ -135,8 +136,7 @@ def a_server_that_is_back_serves_at_once(world):
             wait_until(serves, "it serves again")
 
 
-@timed_test
-def a_stalled_proxy_does_not_mark_servers_down(world):
+def test_a_stalled_proxy_does_not_mark_servers_down(world):
     """The proxy is stopped for longer than the health check and request timeouts."""
     server = world.servers[0]
     with proxy_of(world, "--shard", "a", "127.0.0.1:%d" % server.port, "0-16383", "--health-check-interval", "10",

@@ -8,10 +8,11 @@ import socket
 import tempfile
 import threading
 
+import pytest
 import redis
 
-from checks import equal, on_both_threads, read_exactly, refused, test
-from world import PATIENCE_S, Process, answering, free_ports, proxy_of, sandbox_of, server_command, wait_until
+from proxy.checks import equal, on_both_threads, read_exactly, refused
+from proxy.world import PATIENCE_S, Process, answering, free_ports, proxy_of, sandbox_of, server_command, wait_until
 
 HALVES = "0-8191", "8192-16383"
 
@@ -31,16 +32,7 @@ def farm(world, program, *options, prepare=lambda server: None, more=()):
         yield stack.enter_context(proxy_of(world, *shards, *options)), [s.client() for s in servers]
 
 
-def both_kinds(function):
-    """Registers a test twice: with our servers and with Debian's Redis."""
-    def run(world):
-        for program in "torc-server", "redis-server":
-            try:
-                function(world, program)
-            except Exception as e:
-                raise AssertionError("before %s: %s: %s" % (program, type(e).__name__, e)) from e
-    run.__name__ = function.__name__
-    return test(run)
+both_kinds = pytest.mark.parametrize("program", ["torc-server", "redis-server"])
 
 
 def as_user(proxy, name, password, **more):
@@ -89,8 +81,9 @@ def closed(client):
     return False
 
 
+@pytest.mark.quick
 @both_kinds
-def users_of_the_servers_log_in_and_keep_to_their_rules(world, program):
+def test_users_of_the_servers_log_in_and_keep_to_their_rules(world, program):
     with farm(world, program, "--threads", "2") as (proxy, servers):
         admin = proxy.client()
         make(admin, "shop", "~cart:*", "%R~stock:*", "&orders", "+@read", "+@write", "+publish", "+subscribe", "+psubscribe",
@@ -118,8 +111,8 @@ def users_of_the_servers_log_in_and_keep_to_their_rules(world, program):
         equal({c["user"] for c in admin.client_list()}, {"default", "shop"})
 
 
-@test
-def denials_have_the_same_text_as_on_a_server(world):
+@pytest.mark.quick
+def test_denials_have_the_same_text_as_on_a_server(world):
     rules = ("~a*", "&c", "+@all", "-@dangerous", "-incr", "+select|0")
     said = (b"GET b", b"INCR a", b"KEYS *", b"SORT a BY w_*", b"SORT a GET #", b"SORT a STORE b", b"SUBSCRIBE d", b"PUBLISH d x", b"RENAME a b",
             b"ACL USERS", b"CONFIG GET x", b"SELECT 1", b"SELECT 0", b"NOSUCH x", b"GET", b"OBJECT ENCODING b", b"MSET a 1 b 2",
@@ -146,8 +139,9 @@ def denials_have_the_same_text_as_on_a_server(world):
             equal(through, direct)
 
 
+@pytest.mark.quick
 @both_kinds
-def acl_log_lists_denials(world, program):
+def test_acl_log_lists_denials(world, program):
     with farm(world, program, "--threads", "2") as (proxy, _):
         admin = proxy.client()
         make(admin, "u", "~a*", "+get", "+multi")
@@ -172,8 +166,9 @@ def acl_log_lists_denials(world, program):
         equal((admin.acl_log_reset(), admin.execute_command("ACL", "LOG")), (True, []))
 
 
+@pytest.mark.quick
 @both_kinds
-def user_changes_on_the_servers_reach_the_proxy(world, program):
+def test_user_changes_on_the_servers_reach_the_proxy(world, program):
     with farm(world, program, "--threads", "2") as (proxy, servers):
         admin = proxy.client()
         for server in servers:
@@ -203,8 +198,8 @@ def user_changes_on_the_servers_reach_the_proxy(world, program):
         refused("cannot be removed", admin.execute_command, "ACL", "DELUSER", "default")
 
 
-@test
-def a_client_that_deletes_its_user_gets_the_reply(world):
+@pytest.mark.quick
+def test_a_client_that_deletes_its_user_gets_the_reply(world):
     with farm(world, "torc-server") as (proxy, _):
         make(proxy.client(), "u", "+@all", "~*")
         with socket.create_connection(("127.0.0.1", proxy.port)) as s:
@@ -215,8 +210,9 @@ def a_client_that_deletes_its_user_gets_the_reply(world):
         equal(seen, b"+OK\r\n:1\r\n")
 
 
+@pytest.mark.quick
 @both_kinds
-def questions_about_users_are_answered_as_by_a_server(world, program):
+def test_questions_about_users_are_answered_as_by_a_server(world, program):
     with farm(world, program) as (proxy, servers):
         r = proxy.client()
         make(r, "u", "~a*", "%R~b", "+get", "+@hash", "(+set ~c)")
@@ -234,8 +230,9 @@ def questions_about_users_are_answered_as_by_a_server(world, program):
         refused("not configured to use an ACL file", r.execute_command, "ACL", "LOAD")
 
 
+@pytest.mark.quick
 @both_kinds
-def scripts_run_with_the_callers_permissions(world, program):
+def test_scripts_run_with_the_callers_permissions(world, program):
     with farm(world, program, "--threads", "2") as (proxy, servers):
         admin = proxy.client()
         make(admin, "u", "~{a}*", "+eval", "+evalsha", "+get", "+set", "+fcall", "+multi", "+exec", "+watch", "+unwatch")
@@ -274,8 +271,9 @@ def scripts_run_with_the_callers_permissions(world, program):
         equal(u.eval(read, 1, "{a}1", "{a}1"), b"1")
 
 
+@pytest.mark.quick
 @both_kinds
-def blocked_commands_run_with_the_clients_permissions(world, program):
+def test_blocked_commands_run_with_the_clients_permissions(world, program):
     with farm(world, program, "--threads", "2") as (proxy, _):
         admin = proxy.client()
         make(admin, "u", "~q*", "+blpop", "+lpush")
@@ -300,8 +298,8 @@ def blocked_commands_run_with_the_clients_permissions(world, program):
             equal(admin.lrange("q", 0, -1), [b"element"])
 
 
-@test
-def queued_commands_are_checked_again_at_exec(world):
+@pytest.mark.quick
+def test_queued_commands_are_checked_again_at_exec(world):
     with farm(world, "torc-server") as (proxy, _):
         admin = proxy.client()
         make(admin, "u", "~*", "+@all")  # all but channels
@@ -316,8 +314,8 @@ def queued_commands_are_checked_again_at_exec(world):
             equal(admin.get("a"), None)
 
 
-@test
-def the_proxys_password_is_the_default_users(world):
+@pytest.mark.quick
+def test_the_proxys_password_is_the_default_users(world):
     def prepare(server):
         make(server, "proxy", "+@all", "~*", "&*")
         make(server, "u", "+@all", "~*", "&*")
@@ -337,8 +335,8 @@ def the_proxys_password_is_the_default_users(world):
         equal(read_exactly(s, len(wanted)), wanted)
 
 
-@test
-def the_default_user_may_come_from_the_servers(world):
+@pytest.mark.quick
+def test_the_default_user_may_come_from_the_servers(world):
     def prepare(server):
         make(server, "proxy", "+@all", "~*", "&*")
         server.execute_command("ACL", "SETUSER", "default", "resetkeys", "~open*", "-@dangerous", "+acl|whoami")
@@ -365,8 +363,8 @@ def is_allowed(r, method, *arguments):
         return False
 
 
-@test
-def servers_without_acls_leave_only_the_default_user(world):
+@pytest.mark.quick
+def test_servers_without_acls_leave_only_the_default_user(world):
     asked = []
 
     def redis_5(words):
@@ -386,8 +384,8 @@ def servers_without_acls_leave_only_the_default_user(world):
         equal(proxy.said().count("does not list its users"), 1)
 
 
-@test
-def shards_that_disagree_allow_what_all_of_them_do(world):
+@pytest.mark.quick
+def test_shards_that_disagree_allow_what_all_of_them_do(world):
     with farm(world, "torc-server") as (proxy, servers):
         make(servers[0], "u", "~*", "+get", "+set")
         refused("WRONGPASS", proxy.client().execute_command, "AUTH", "u", "u-pw")
@@ -404,8 +402,8 @@ def shards_that_disagree_allow_what_all_of_them_do(world):
         equal(closed(u), False)
 
 
-@test
-def guessing_passwords_is_no_load_for_servers(world):
+@pytest.mark.quick
+def test_guessing_passwords_is_no_load_for_servers(world):
     asked = []
 
     def server(words):
@@ -426,8 +424,8 @@ def guessing_passwords_is_no_load_for_servers(world):
         assert asked.count(b"ACL") - before < 40, asked.count(b"ACL") - before  # for 200 guesses
 
 
-@test
-def client_kill_filters_by_user(world):
+@pytest.mark.quick
+def test_client_kill_filters_by_user(world):
     with farm(world, "torc-server", "--threads", "2", prepare=lambda server: make(server, "absent")) as (proxy, _):
         admin = proxy.client()
         equal(admin.execute_command("CLIENT", "KILL", "USER", "absent"), 0)
@@ -438,8 +436,8 @@ def client_kill_filters_by_user(world):
         equal([closed(u) for u in clients], [True] * 6)
 
 
-@test
-def a_pipeline_waits_for_the_login_before_it(world):
+@pytest.mark.quick
+def test_a_pipeline_waits_for_the_login_before_it(world):
     with farm(world, "torc-server") as (proxy, servers):
         for server in servers:
             make(server, "u", "~a*", "+get", "+acl|whoami")
@@ -450,8 +448,8 @@ def a_pipeline_waits_for_the_login_before_it(world):
             equal(read_exactly(s, len(wanted)), wanted)
 
 
-@test
-def both_threads_know_a_user_that_was_just_made(world):
+@pytest.mark.quick
+def test_both_threads_know_a_user_that_was_just_made(world):
     make(world.client(), "fresh", "~*", "+get")
     try:
         for r in on_both_threads(world):
@@ -461,8 +459,8 @@ def both_threads_know_a_user_that_was_just_made(world):
         world.client().execute_command("ACL", "DELUSER", "fresh")
 
 
-@test
-def a_script_keeps_its_place_among_the_other_commands(world):
+@pytest.mark.quick
+def test_a_script_keeps_its_place_among_the_other_commands(world):
     with farm(world, "torc-server") as (proxy, _):
         make(proxy.client(), "u", "~a", "+@all")
         u = as_user(proxy, "u", "u-pw")
@@ -472,8 +470,8 @@ def a_script_keeps_its_place_among_the_other_commands(world):
         equal(p.execute(), [value for i in range(100) for value in (True, i + 1, b"%d" % (i + 1))])
 
 
-@test
-def requeue_works_for_a_restricted_client(world):
+@pytest.mark.quick
+def test_requeue_works_for_a_restricted_client(world):
     with farm(world, "torc-server") as (proxy, _):
         admin = proxy.client()
         make(admin, "u", "~q", "+blpop")
@@ -488,8 +486,9 @@ def requeue_works_for_a_restricted_client(world):
             admin.delete("q")
 
 
+@pytest.mark.quick
 @both_kinds
-def users_are_kept_in_the_files_of_all_servers(world, program):
+def test_users_are_kept_in_the_files_of_all_servers(world, program):
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
         open(os.path.join(folder, "users"), "w", encoding="ascii").close()
         with farm(world, program, more=("--aclfile", os.path.join(folder, "users"))) as (proxy, _):
@@ -510,8 +509,8 @@ def spawn_proxy(sandbox, server_port):
     return proxy.start_listening()
 
 
-@test
-def early_clients_wait_for_the_first_user_table(world):
+@pytest.mark.quick
+def test_early_clients_wait_for_the_first_user_table(world):
     told = threading.Event()
 
     def server(words):
@@ -531,8 +530,8 @@ def early_clients_wait_for_the_first_user_table(world):
             equal(read_exactly(s, len(wanted)), wanted)
 
 
-@test
-def without_servers_clients_get_clusterdown_instead_of_noauth(world):
+@pytest.mark.quick
+def test_without_servers_clients_get_clusterdown_instead_of_noauth(world):
     with sandbox_of(world) as sandbox:
         r = spawn_proxy(sandbox, sandbox.port()).client()  # nothing listens there
         wait_until(lambda: says(r, "no server has listed its users yet", "get", "a"), "the proxy says so")

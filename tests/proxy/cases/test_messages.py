@@ -5,14 +5,15 @@ import os
 import socket
 import tempfile
 
+import pytest
 import redis
 
-from checks import equal, on_both_threads, read_exactly, refused, test
-from world import NAMES, PATIENCE_S, Process, free_ports, wait_until
+from proxy.checks import equal, on_both_threads, read_exactly, refused
+from proxy.world import NAMES, PATIENCE_S, Process, free_ports, wait_until
 
 
-@test
-def messages_come_once(world):
+@pytest.mark.quick
+def test_messages_come_once(world):
     r = world.client()
     names = ["news:%d" % i for i in range(20)]
     ps = r.pubsub()
@@ -42,8 +43,8 @@ def messages_come_once(world):
     ps.close()
 
 
-@test
-def one_who_does_not_read_messages_is_closed(world):
+@pytest.mark.quick
+def test_one_who_does_not_read_messages_is_closed(world):
     r = world.client()
     closed = lambda: r.info("stats")["client_output_buffer_limit_disconnections"]
     before = closed()
@@ -60,8 +61,8 @@ def one_who_does_not_read_messages_is_closed(world):
         r.config_set("client-output-buffer-limit", "pubsub 32mb 8mb 60")
 
 
-@test
-def subscriptions_follow_their_slot(world):
+@pytest.mark.quick
+def test_subscriptions_follow_their_slot(world):
     """A slot goes to another server, and one thread of the proxy, or none, hears of it by a command."""
     folder = tempfile.mkdtemp(prefix="torc-proxy-test.")
     ports = free_ports(3)
@@ -127,8 +128,8 @@ def subscriptions_follow_their_slot(world):
             process.end()
 
 
-@test
-def subscribers_are_clients_not_threads(world):
+@pytest.mark.quick
+def test_subscribers_are_clients_not_threads(world):
     """PUBLISH and PUBSUB count the clients of all threads, and who subscribed at a server itself."""
     clients = on_both_threads(world)
     r = clients[0]

@@ -8,10 +8,11 @@ import subprocess
 import tempfile
 import threading
 
+import pytest
 import redis
 
-from checks import equal, refused, test
-from world import PATIENCE_S, Process, free_ports, wait_until
+from proxy.checks import equal, refused
+from proxy.world import PATIENCE_S, Process, free_ports, wait_until
 
 
 def wait_until_ready(proxy):
@@ -26,8 +27,8 @@ def wait_for_successor(pid, old):
     return seen[-1]
 
 
-@test
-def a_map_is_loaded_again_without_dropping_anybody(world):
+@pytest.mark.quick
+def test_a_map_is_loaded_again_without_dropping_anybody(world):
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
         port = free_ports(1)[0]
         path = os.path.join(folder, "proxy.conf")
@@ -94,8 +95,8 @@ def a_map_is_loaded_again_without_dropping_anybody(world):
         assert all(redis.Redis(port=s.port).dbsize() for s in world.servers)
 
 
-@test
-def a_second_proxy_does_not_share_the_port(world):
+@pytest.mark.quick
+def test_a_second_proxy_does_not_share_the_port(world):
     second = subprocess.run(world.proxy.command, stdin=subprocess.DEVNULL, capture_output=True, timeout=PATIENCE_S)
     equal(second.returncode, 1)
     assert b"Could not listen on 127.0.0.1:%d: Address already in use" % world.port in second.stdout, second.stdout
@@ -111,8 +112,8 @@ def a_second_proxy_does_not_share_the_port(world):
     assert b"Could not listen on 127.0.0.1:%d: Address already in use" % ports[0] in second.stdout, second.stdout
 
 
-@test
-def it_listens_where_a_name_says(world):
+@pytest.mark.quick
+def test_it_listens_where_a_name_says(world):
     command = world.proxy.command + ["--bind", "localhost", "--port"]
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
         for threads in "1", "2":
@@ -125,8 +126,8 @@ def it_listens_where_a_name_says(world):
     assert b"Invalid argument" not in nowhere.stdout, nowhere.stdout
 
 
-@test
-def without_a_password_only_this_machine_is_served(world):
+@pytest.mark.quick
+def test_without_a_password_only_this_machine_is_served(world):
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
         try:
             s.connect(("192.0.2.1", 9))  # sends nothing: it asks for the address that others see
@@ -149,8 +150,8 @@ def without_a_password_only_this_machine_is_served(world):
             proxy.end()
 
 
-@test
-def few_descriptors_mean_few_clients(world):
+@pytest.mark.quick
+def test_few_descriptors_mean_few_clients(world):
     port = free_ports(1)[0]
     command = ["prlimit", "--nofile=300:300"] + world.proxy.command + ["--port", str(port)]
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
@@ -167,16 +168,16 @@ def few_descriptors_mean_few_clients(world):
             proxy.end()
 
 
-@test
-def port_0_is_no_port(world):
+@pytest.mark.quick
+def test_port_0_is_no_port(world):
     command = world.proxy.command + ["--port", "0"]
     refused = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, timeout=PATIENCE_S)
     equal(refused.returncode, 1)
     assert b"there is no port for clients: set port or tls-port" in refused.stderr, refused.stderr
 
 
-@test
-def what_protects_is_obeyed_or_refused(world):
+@pytest.mark.quick
+def test_what_protects_is_obeyed_or_refused(world):
     """Nobody believes in users, encryption or a command's absence that are not there."""
     for line in (["aclfile", "/etc/redis/users.acl"], ["user", "bob", "on", ">pw", "~*", "+@all"],
                  ["rename-command", "FLUSHALL", ""], ["loadmodule", "guard.so"], ["masterauth", "pw"], ["maxmemory-clients", "1g"]):
@@ -186,8 +187,8 @@ def what_protects_is_obeyed_or_refused(world):
         assert line[0] in end.stderr, end.stderr
 
 
-@test
-def without_certificates_there_is_no_encryption(world):
+@pytest.mark.quick
+def test_without_certificates_there_is_no_encryption(world):
     for line, why in ((["tls-port", "6380"], "No tls-cert-file configured!"),
                       (["server-tls", "yes", "--tls-ca-cert-file", "/no/ca.crt"], "Failed to configure CA certificate(s) of /no/ca.crt")):
         end = subprocess.run([*world.proxy.command, "--" + line[0], *line[1:]], stdin=subprocess.DEVNULL, capture_output=True,
@@ -196,16 +197,16 @@ def without_certificates_there_is_no_encryption(world):
         assert why in end.stderr, end.stderr
 
 
-@test
-def a_log_that_cannot_be_written_ends_the_start(world):
+@pytest.mark.quick
+def test_a_log_that_cannot_be_written_ends_the_start(world):
     command = world.proxy.command + ["--logfile", "/nonexistent/proxy.log"]
     silent = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, timeout=PATIENCE_S)
     equal(silent.returncode, 1)
     equal(silent.stderr, b"Fatal error, can't open the log file '/nonexistent/proxy.log': No such file or directory\n")
 
 
-@test
-def a_restart_hands_the_sockets_over(world):
+@pytest.mark.quick
+def test_a_restart_hands_the_sockets_over(world):
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
         port, metrics = free_ports(2)
         proxy = Process("restart-proxy", [world.proxy.command[0], "--port", str(port), "--bind", "127.0.0.1", "--threads", "2",
@@ -265,8 +266,8 @@ def a_restart_hands_the_sockets_over(world):
         wait_until(gone, "the new one ends")
 
 
-@test
-def a_restart_follows_the_configuration(world):
+@pytest.mark.quick
+def test_a_restart_follows_the_configuration(world):
     """Sockets go over where the new configuration listens there, too; one that is wrong changes nothing."""
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
         first, second = free_ports(2)
@@ -307,8 +308,8 @@ def a_restart_follows_the_configuration(world):
         wait_until(lambda: pid(port) is None, "it ends")
 
 
-@test
-def a_restart_runs_the_program_that_lies_there_now(world):
+@pytest.mark.quick
+def test_a_restart_runs_the_program_that_lies_there_now(world):
     """An update puts another file in its place."""
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
         program, port = os.path.join(folder, "torc-proxy"), free_ports(1)[0]
@@ -337,8 +338,8 @@ def is_served(port):
         return False
 
 
-@test
-def process_1_stays_and_another_one_serves(world):
+@pytest.mark.quick
+def test_process_1_stays_and_another_one_serves(world):
     """In a container all ends with process 1. Where no process namespace can be made there is nothing to see."""
     inside = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc"]
     if subprocess.run([*inside, "true"], stderr=subprocess.DEVNULL, check=False).returncode:
@@ -373,8 +374,8 @@ def process_1_stays_and_another_one_serves(world):
                 container.process.wait()
 
 
-@test
-def systemd_is_told_who_serves(world):
+@pytest.mark.quick
+def test_systemd_is_told_who_serves(world):
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder, \
          socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:
         notify.bind(os.path.join(folder, "notify"))

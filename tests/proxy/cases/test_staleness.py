@@ -7,11 +7,12 @@ import signal
 import tempfile
 import threading
 
+import pytest
 import redis
 
-from checks import equal, test
 from lib.resp import ErrorText, TextConnection
-from world import NAMES, PATIENCE_S, Process, free_ports, wait_until
+from proxy.checks import equal
+from proxy.world import NAMES, PATIENCE_S, Process, free_ports, wait_until
 
 KEYS = ["stale:%d" % i for i in range(60)] + ["{stale}%d" % i for i in range(20)]
 PIECES = 32
@@ -186,7 +187,7 @@ def upheaval(world, folder, rounds):
             process.end()
 
 
-@test
-def no_cache_is_stale_after_faults(world):
+@pytest.mark.quick
+def test_no_cache_is_stale_after_faults(world):
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
         upheaval(world, folder, 8)
