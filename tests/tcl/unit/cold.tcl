@@ -1,16 +1,15 @@
 # With --cold, the other units prove something only if their commands meet values on disk.
 
 start_server {tags {cold torc external:skip}} {
-    proc fetches_of {body} {
+    proc assert_fetches {expected body} {
         set before [s disk_fetched_values]
         eval $body
-        return [expr {[s disk_fetched_values] - $before}]
+        assert_equal $expected [expr {[s disk_fetched_values] - $before}]
     }
 
-    # Values stay in memory while the file is busy, as when it is truncated. So a run may need to be repeated.
-    proc assert_fetches {expected body} {
-        wait_for_condition 100 10 { [set fetches [fetches_of $body]] == $expected } else { fail "$fetches values were fetched" }
-    }
+    # An empty file is truncated, and takes no values meanwhile. So one value stays in it.
+    r set anchor 1
+    wait_for_condition 500 10 { [s disk_keys] == 1 } else { fail "the value stays in memory" }
 
     test "Each command of a pipeline meets a cold value" {
         assert_fetches 200 {
