@@ -6,7 +6,7 @@ from disk import test_damage as damage
 from known.problem import expect, problem
 from known.setups import MB, ONE, TWO, reply, start
 from lib import wait_until
-from lib.moves import start_move, wait_for_plan
+from lib.moves import plan_status, slot_of, start_move, wait_for_plan
 from lib.resp import replies
 from search import test_cursors as cursors
 
@@ -132,3 +132,19 @@ def test_a_replica_that_has_stopped_far_behind_repairs_an_unchanged_value(sandbo
     primary.run("ACL", "SETUSER", "default", "+@all")
     wait_until(lambda: not damage.damaged(primary) or replica.log().count("VERIFY DAMAGED lists them") >= 3, "the replica has answered")
     expect(reply(primary, "GET", damage.name(0)), right=damage.value(0), known="IOERR")
+
+
+@problem("Each flush restarts the copy")
+def test_a_move_outlasts_five_flushes(sandbox):
+    deployment = start(sandbox)
+    source, target = deployment.primary("one"), deployment.primary("two")
+    keys = {ONE + str(number): bytes(40_000) for number in range(100)}
+    source.client().mset(keys)
+    start_move(deployment, "two", str(slot_of(ONE)), bandwidth=400_000)
+    for flushes in range(1, 6):
+        wait_until(lambda: target.info("cluster")["cluster_kept_keys"], "a key is copied")
+        source.client().pipeline().flushall().mset(keys).execute()
+        wait_until(lambda n=flushes: target.info("cluster")["migration_failed_imports"] == n, "the copy is given up")
+        wait_until(lambda: not target.info("cluster")["cluster_kept_keys"], "the copy is deleted")
+    wait_until(lambda: plan_status(deployment)["state"] != "running", "the plan has ended")
+    expect(plan_status(deployment)["state"], right="done", known="failed")

@@ -20,7 +20,7 @@ from .subjects import Sample, Step, Subject, name_of, specs_of
 from .table import Spec
 
 SIZE, KEYS, STEPS_AFTER_MOVE = 10, 3, 10
-FLUSHES_IN_A_MOVE = 2  # after a command with a random effect. Each aborts the copy, and five aborts fail the plan
+FLUSHES_IN_A_MOVE = 2  # after a command with a random effect. Each aborts the copy, and five aborts fail the plan (a known problem)
 FORMS = ("plain", "short", "multi", "script", "multi-across", "script-across", "function-across", "undeclared")
 OPTIONS = ("--notify-keyspace-events", "KA", "--search-timeout", "0")
 BARRIERS = [anchor + b":barrier" for anchor in forms.ANCHORS]
