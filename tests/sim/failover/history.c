@@ -83,7 +83,7 @@ static bool gets_its_reply(const struct history_step *step, struct items *value)
 /* Where writes may be lost, a pop that has returned null may have an earlier attempt that survives. */
 static bool can_go_on(const struct search *s, const struct history_step *step, struct items value) {
     if (step == s->end) return s->last == NULL || gets_its_reply(s->last, &value);
-    if (step->outcome == STEP_TIMEOUT && value.count && step + 1 < s->end) return true;
+    if (step->may_be_put_back && value.count && step + 1 < s->end) return true;
     bool is_open = s->may_be_lost || step->outcome == STEP_UNKNOWN;
     bool has_run = step->outcome >= STEP_DONE;
     if (step->outcome != STEP_REFUSED && (is_open || has_run)) {

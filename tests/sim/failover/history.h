@@ -35,16 +35,16 @@ enum step_outcome {
     STEP_UNKNOWN, /* it has no reply yet, or an error that leaves open whether it has run */
     STEP_REFUSED, /* an error says that it has not run */
     STEP_NULL,    /* an LMOVE has moved nothing to this list */
-    /* A BLPOP has timed out. If it has taken an element, the proxy puts that back at some later time. */
-    STEP_TIMEOUT,
-    STEP_DONE, /* it has run, but has no reply of its own */
+    STEP_TIMEOUT, /* a BLPOP has timed out, and its element is not lost */
+    STEP_DONE,    /* it has run, but has no reply of its own */
     STEP_REPLY,
 };
 
 struct history_step {
     enum key_operation operation;
     enum step_outcome outcome;
-    int64_t token; /* its argument, if it has one */
+    bool may_be_put_back; /* the element of a BLPOP that has timed out, at some later time */
+    int64_t token;        /* its argument, if it has one */
     struct items reply;
 };
 

@@ -256,7 +256,8 @@ static bool take_lmove(struct pipeline_request *r, struct slice reply) {
 static bool take_blpop(struct pipeline_request *r, struct slice reply, bool has_receipts) {
     struct slice element = {0};
     r->steps[0]->outcome = has_receipts ? STEP_TIMEOUT : STEP_UNKNOWN;
-    if (resp_first_token(reply).null) return true;
+    r->steps[0]->may_be_put_back = resp_first_token(reply).null;
+    if (r->steps[0]->may_be_put_back) return true;
     return reply.ptr[0] == '*' && resp_next_element(reply, &element) && resp_next_element(reply, &element) &&
            take_value(r->steps[0], element);
 }
