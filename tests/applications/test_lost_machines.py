@@ -32,6 +32,12 @@ def attach(deployment, net):
     return Place(net.address, ":%s@127.0.0.1:%d" % (deployment.password, proxy.port), client, net.entered)
 
 
+def replicas_at(shard, offset):
+    """How many have acknowledged that offset."""
+    state = shard.client(shard.primary()).info("replication")
+    return sum(state["slave%d" % number]["offset"] >= offset for number in range(state["connected_slaves"]))
+
+
 class Machines(Scene):
     """The deployment file of the manual, with its ports and timeouts."""
 
@@ -46,20 +52,30 @@ class Machines(Scene):
         self.add_counters()
         self.each("assert_all_work")
 
+    def begin(self, is_busy):
+        """After a cut, TCP can pause for seconds on a link that both ends call up. A loss in that time would be a second failure."""
+        for shard in self.shards:
+            shard.wait_until_whole()
+            offset = shard.client(shard.primary()).info("replication")["master_repl_offset"]
+            wait_until(lambda s=shard, o=offset: replicas_at(s, o) == 2, "both replicas have caught up", pause_s=0.05)
+        for machine in self.deployment.machines:
+            sentinel = machine.client(self.deployment.settings["ports"]["sentinel"])
+            wait_until(lambda s=sentinel: not any(other["is_sdown"] for other in s.sentinel_sentinels(self.shards[0].name)),
+                       "the sentinels reach each other", pause_s=0.05)
+        super().begin(is_busy)
+
     def machine_with(self, server):
         return next(machine for machine in self.deployment.machines if machine.host == server[0])
 
-    @contextlib.contextmanager
-    def undisturbed(self):
-        """Yields a function that fails if a program has seen an error. Afterwards, each connection must still be open."""
-        def assert_no_errors():
+    def watch(self):
+        """Returns a function that fails if a program has since seen an error, or lost a connection."""
+        def assert_undisturbed():
             assert not {name: seen for name, seen in self.errors(False).items() if seen != errors[name]}
+            remaining = self.listed_connections()
+            assert not (closed := [one for key, one in connections.items() if key not in remaining]), "closed: %s" % closed
 
         connections, errors = self.connections(), self.errors(False)
-        yield assert_no_errors
-        remaining = self.connections()
-        assert_no_errors()
-        assert not [one for key, one in connections.items() if key not in remaining], "these connections were closed"
+        return assert_undisturbed
 
     @contextlib.contextmanager
     def lost(self, machine, loses_power, misses_acks):
@@ -94,25 +110,25 @@ class Machines(Scene):
 def test_lost_torc_machines_and_a_rolling_reboot_are_pauses(sandbox, network, shards, losses):
     """No program sees an error or a close, and every counter, job and message counts once, while the machine is still away."""
     scene = Machines(sandbox, network, shards)
-    with scene.undisturbed() as assert_no_errors:
-        for number in range(losses):
-            loses_power, misses_acks, is_busy, has_primary = number % 2 == 0, number % 4 >= 2, number % 5 != 4, number % 7 != 6
-            scene.begin(is_busy)
-            shard = scene.shards[number % shards]
-            machine = scene.machine_with(shard.primary() if has_primary else shard.replicas()[0])
-            print(f"loss {number}: {machine.host}, {loses_power=}, {misses_acks=}, {is_busy=}, {has_primary=}")
-            with scene.lost(machine, loses_power, misses_acks):
-                scene.each("finish", False)
-                scene.each("assert_all_work")
-            assert_no_errors()
-        for machine in scene.deployment.machines:
-            print("reboot of " + machine.host)
-            scene.begin(True)
-            machine.ctl("down")
-            scene.each("add", FEW)
-            scene.boot(machine)
+    assert_undisturbed = scene.watch()
+    for number in range(losses):
+        loses_power, misses_acks, is_busy, has_primary = number % 2 == 0, number % 4 >= 2, number % 5 != 4, number % 7 != 6
+        scene.begin(is_busy)
+        shard = scene.shards[number % shards]
+        machine = scene.machine_with(shard.primary() if has_primary else shard.replicas()[0])
+        print(f"loss {number}: {machine.host}, {loses_power=}, {misses_acks=}, {is_busy=}, {has_primary=}")
+        with scene.lost(machine, loses_power, misses_acks):
             scene.each("finish", False)
-            assert_no_errors()
+            scene.each("assert_all_work")
+        assert_undisturbed()
+    for machine in scene.deployment.machines:
+        print("reboot of " + machine.host)
+        scene.begin(True)
+        machine.ctl("down")
+        scene.each("add", FEW)
+        scene.boot(machine)
+        scene.each("finish", False)
+        assert_undisturbed()
 
 
 def test_lost_application_machine_takes_no_later_job(sandbox, network):

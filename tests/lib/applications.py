@@ -200,14 +200,14 @@ class Scene:
         if failed := [f"{name}: {call.exception()}" for name, call in calls.items() if call.exception()]:
             pytest.fail("\n".join(failed))
 
+    def listed_connections(self):
+        return {(place.name, one["id"]): one for place in self.places for one in place.client.client_list()}
+
     def connections(self):
         """RQ opens a connection for each job, so only those count that outlast some work."""
-        def listed():
-            return {(place.name, one["id"]): one for place in self.places for one in place.client.client_list()}
-
-        before = listed()
+        before = self.listed_connections()
         self.each("assert_all_work")
-        return {key: one for key, one in listed().items() if key in before}
+        return {key: one for key, one in self.listed_connections().items() if key in before}
 
     def errors(self, may_lose):
         """The proxies' counts of error replies, and the programs' logs. A worker may complain that a write of its job was lost.
