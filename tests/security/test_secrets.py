@@ -156,6 +156,7 @@ def test_sentinels_keep_no_copy(sandbox):
     for sentinel in deployment.sentinels:
         sentinel.run("SENTINEL", "CONFIG", "SET", "requirepass-file", str(own))
         sentinel.password = "own-new-s3cret"
+    deployment.proxy.run("CONFIG", "SET", "server-password", NEW, "sentinel-password", "own-new-s3cret")
     deployment.sentinel_password = None
     wait_until(lambda: all(deployment.ctl("-s", s.address, "--password-file", own, "--server-password-file", servers, "check").status == 0
                            for s in deployment.sentinels), "all logins work")
