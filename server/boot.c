@@ -824,7 +824,7 @@ void server_destroy(struct server **server) {
         scripts_deinit(&s->scripts);
         aof_deinit(&s->aof);
         senders_deinit(&s->settlement.senders);
-        ttl_history_deinit(&s->settlement.ttls);
+        ttl_cache_deinit(&s->settlement.ttls);
         tail_deinit(s->pubsub);
         receipts_destroy(&s->receipts);
         inquiries_deinit(&s->inquiries);

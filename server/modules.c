@@ -211,7 +211,7 @@ static void register_state(struct server *s) {
     state_register(ks, &search_skipped_keys_state, &s->search.catalog);
     state_register(ks, &search_memory_state, &s->search.catalog);
     state_register(ks, &senders_state, &s->settlement.senders);
-    state_register(ks, &ttl_history_state, &s->settlement.ttls);
+    state_register(ks, &ttl_cache_state, &s->settlement.ttls);
     state_register(ks, &traces_state, &s->transactions.audit.traces);
     state_register(ks, &held_slots_state, &s->migration.held);
     state_register(ks, &move_log_state, &s->migration.log);

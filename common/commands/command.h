@@ -201,7 +201,7 @@ struct command_docs {
     const struct command_argument *arguments;
     const char *syntax; /* what follows the name: "key value [NX | XX] …"; "": nothing does */
     const char *reply;  /* the reply schema in our notation, see README.md; NULL: a container */
-    uint8_t tip_count, history_count, argument_count;
+    uint8_t tip_count, obsolete_count, argument_count;
     uint8_t flags; /* enum command_doc_flag */
 };
 

@@ -178,8 +178,8 @@ static void arguments(struct resp_writer *w, const struct command_argument *list
 
 static void history(struct resp_writer *w, const struct command_docs *docs) {
     resp_bulk_cstr(w, "history");
-    resp_set(w, docs->history_count);
-    for (int i = 0; i < docs->history_count; i++) {
+    resp_set(w, docs->obsolete_count);
+    for (int i = 0; i < docs->obsolete_count; i++) {
         resp_array(w, 2);
         resp_bulk_cstr(w, docs->history[i].since);
         resp_bulk_cstr(w, docs->history[i].change);
@@ -191,7 +191,7 @@ static void docs(struct resp_writer *w, const struct command_spec *spec) {
     const struct command_docs *d = spec->docs;
     resp_bulk(w, spec->name, spec->name_len);
     resp_map(w, 3 + (d->complexity != NULL) + (d->flags != 0) + (d->deprecated_since != NULL) +
-                    (d->replaced_by != NULL) + (d->history_count > 0) + (d->argument_count > 0) +
+                    (d->replaced_by != NULL) + (d->obsolete_count > 0) + (d->argument_count > 0) +
                     (spec->sub_count > 0));
     resp_pair_cstr(w, "summary", d->summary);
     resp_pair_cstr(w, "since", d->since);
@@ -205,7 +205,7 @@ static void docs(struct resp_writer *w, const struct command_spec *spec) {
     }
     if (d->deprecated_since) resp_pair_cstr(w, "deprecated_since", d->deprecated_since);
     if (d->replaced_by) resp_pair_cstr(w, "replaced_by", d->replaced_by);
-    if (d->history_count) history(w, d);
+    if (d->obsolete_count) history(w, d);
     if (d->argument_count) {
         resp_bulk_cstr(w, "arguments");
         arguments(w, d->arguments, d->argument_count);

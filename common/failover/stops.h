@@ -2,12 +2,13 @@
 #ifndef TORC_COMMON_FAILOVER_STOPS_H
 #define TORC_COMMON_FAILOVER_STOPS_H
 
-/* A member's history since it last caught up or led. The numbers are in the reply to GUARD DETACH. */
-enum member_history {
-    HISTORY_NONE,
-    HISTORY_STOPPED,    /* it was stopped in order, and the group may have gone on without it */
-    HISTORY_FILES_LOST, /* it is set up to persist its data, and its files have less than they had */
-    HISTORY_DROPPED,    /* it has dropped its data for a full sync, and has yet to load its files */
+/* What has happened to a member since it last caught up or led. The numbers are in the reply to GUARD DETACH.
+ */
+enum member_past {
+    PAST_NONE,
+    PAST_STOPPED,    /* it was stopped in order, and the group may have gone on without it */
+    PAST_FILES_LOST, /* it is set up to persist its data, and its files have less than they had */
+    PAST_DROPPED,    /* it has dropped its data for a full sync, and has yet to load its files */
 };
 
 /* A setting of a group, "<run> <epoch> <offset>": that run of the primary has saved its data and ended, and

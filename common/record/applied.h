@@ -1,5 +1,5 @@
 /* The record's line `applied …`, in which `torc-ctl apply` notes the deployment files that it has applied
- * (ctl/deployment/history.h). Sentinels only store it, among the lines that they do not interpret. */
+ * (ctl/deployment/applied_files.h). Sentinels only store it, among the lines that they do not interpret. */
 #ifndef TORC_RECORD_APPLIED_H
 #define TORC_RECORD_APPLIED_H
 

@@ -1,4 +1,4 @@
-/* Each tick adds a point to the history from the replies so far, and lets every poller ask again. No poller
+/* Each tick adds a point to the trend from the replies so far, and lets every poller ask again. No poller
  * waits for another, so a dead server delays nothing but its own figures. */
 #include "common/view/collector.h"
 #include "common/base/mem.h"
@@ -154,9 +154,9 @@ static void add_point(struct collector *c) {
         count_primary(c->servers[first + (record_primary(g) - g->members)], &sum, &memory_bytes);
     }
     if (c->points == 0 && isnan(memory_bytes)) return;
-    c->history[c->points++ % HISTORY_POINTS] =
-        (struct history_point){io_wall_us(c->config.io) / 1000, traffic_requests(&sum), traffic_mean_us(&sum),
-                               traffic_p99_us(&sum), memory_bytes};
+    c->trend[c->points++ % TREND_POINTS] =
+        (struct trend_point){io_wall_us(c->config.io) / 1000, traffic_requests(&sum), traffic_mean_us(&sum),
+                             traffic_p99_us(&sum), memory_bytes};
 }
 
 static void on_tick(struct io_timer *timer) {

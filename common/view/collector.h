@@ -1,7 +1,7 @@
 /* Collects what the live view and `torc-ctl top` show. It is an ordinary client with one user's login, so the
  * servers and the sentinel decide what that user sees.
  *
- *      source: a sentinel ─► record ─► a poller for each member ─┬─► history, a point per interval
+ *      source: a sentinel ─► record ─► a poller for each member ─┬─► trend, a point per interval
  *      source: one server ───────────────────────────────────────┴─► overview.h */
 #ifndef TORC_VIEW_COLLECTOR_H
 #define TORC_VIEW_COLLECTOR_H
@@ -10,7 +10,7 @@
 #include "common/view/poller.h"
 #include "common/view/traffic.h"
 
-#define HISTORY_POINTS 300
+#define TREND_POINTS 300
 
 /* All pointers are borrowed, and outlive the collector. */
 struct collector_config {
@@ -32,7 +32,7 @@ struct collected_server {
 };
 
 /* Totals of the primaries. NAN: not known. */
-struct history_point {
+struct trend_point {
     int64_t at_ms;
     double requests, mean_us, p99_us, memory_bytes;
 };
@@ -48,14 +48,14 @@ struct collector {
     struct collected_server **servers;
     unsigned server_count;
     struct link retired; /* of struct collected_server, until their connections have drained */
-    struct history_point history[HISTORY_POINTS]; /* a ring */
-    uint64_t points;                              /* that were ever added */
+    struct trend_point trend[TREND_POINTS]; /* a ring */
+    uint64_t points;                        /* that were ever added */
     int64_t interval_us, watched_until_us;
 };
 
 struct collector *collector_create(const struct collector_config *config);
 /* Says that a reader wants an overview. For the next seconds, the collector then asks for more than the
- * history needs. Call it repeatedly while waiting for collector_is_ready. */
+ * trend needs. Call it repeatedly while waiting for collector_is_ready. */
 void collector_watch(struct collector *c);
 /* Whether every process has answered everything, or is known not to. */
 bool collector_is_ready(const struct collector *c);
@@ -64,12 +64,12 @@ enum collector_login { LOGIN_PENDING, LOGIN_ACCEPTED, LOGIN_REJECTED_BY_SENTINEL
 /* Groups may have different users, so one server that accepts the login is enough. */
 enum collector_login collector_login(const struct collector *c);
 
-static inline unsigned collector_history_length(const struct collector *c) {
-    return c->points < HISTORY_POINTS ? (unsigned)c->points : HISTORY_POINTS;
+static inline unsigned collector_trend_length(const struct collector *c) {
+    return c->points < TREND_POINTS ? (unsigned)c->points : TREND_POINTS;
 }
 /* Index 0 is the oldest. */
-static inline const struct history_point *collector_history_at(const struct collector *c, unsigned index) {
-    return &c->history[(c->points - collector_history_length(c) + index) % HISTORY_POINTS];
+static inline const struct trend_point *collector_trend_at(const struct collector *c, unsigned index) {
+    return &c->trend[(c->points - collector_trend_length(c) + index) % TREND_POINTS];
 }
 /* The text of a server's latest INFO, or an empty slice. */
 struct slice collected_info(const struct collected_server *s);

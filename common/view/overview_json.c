@@ -79,10 +79,10 @@ static void write_slots(const struct record *r, struct json *j) {
     json_close(j, ']');
 }
 
-static void write_history(const struct collector *c, struct json *j) {
+static void write_trend(const struct collector *c, struct json *j) {
     json_open(j, "history", '[');
-    for (unsigned i = 0; i < collector_history_length(c); i++) {
-        const struct history_point *p = collector_history_at(c, i);
+    for (unsigned i = 0; i < collector_trend_length(c); i++) {
+        const struct trend_point *p = collector_trend_at(c, i);
         json_open(j, NULL, '{');
         json_int(j, "time_ms", p->at_ms);
         json_number(j, "requests", p->requests);
@@ -190,5 +190,5 @@ void overview_json(const struct overview *o, struct json *j) {
     write_keys(&o->big, "big_keys", "bytes", j);
     write_slow(&o->slow, j);
     write_indexes(&o->indexes, j);
-    write_history(c, j);
+    write_trend(c, j);
 }

@@ -87,7 +87,7 @@ void viewer_end(struct viewer *v) {
     v->ended = true;
 }
 
-/* The anonymous viewer stays while it is accepted, so that its history is there when a page is opened. */
+/* The anonymous viewer stays while it is accepted, so that its trend is there when a page is opened. */
 static bool is_needed(const struct viewer *v, int64_t now_us) {
     if (collector_login(v->collector) > LOGIN_ACCEPTED) return false;
     if (v->login.password == NULL) return true;

@@ -1,5 +1,5 @@
 /* The logins of the live view. Each has a collector of its own, and a token for the browser's cookie.
- * Browsers that log in with the same names and passwords share the collector, and so its history. */
+ * Browsers that log in with the same names and passwords share the collector, and so its trend. */
 #ifndef TORC_VIEW_VIEWERS_H
 #define TORC_VIEW_VIEWERS_H
 

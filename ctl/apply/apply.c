@@ -35,7 +35,7 @@ static bool fetch_record(struct apply *a) {
     if (!apply_reach_sentinels(a)) return false;
     if (!view_fetch(&a->view, &a->c->link))
         return ctl_error(a->c, "the record cannot be read: %s", a->c->link.why);
-    history_read(&a->history, &a->view.record);
+    applied_files_read(&a->applied, &a->view.record);
     return a->view.record.group_count ||
            ctl_error(a->c, "the sentinels have no deployment yet; 'torc-ctl up' creates it");
 }
@@ -59,7 +59,7 @@ static bool compare(struct apply *a) {
 
 static bool compute_layout(struct apply *a, struct layout *out) {
     if (!locate_layout(&a->machine, out, &a->view.record)) return false;
-    const char *host = relocate_due_host(&a->machine, out, &a->history);
+    const char *host = relocate_due_host(&a->machine, out, &a->applied);
     return host == NULL || ctl_error(a->c,
                                      "the processes on %s have new addresses. Run 'torc-ctl up' with this "
                                      "file there, and repeat this command",
@@ -124,12 +124,12 @@ static bool is_allowed(struct apply *a) {
     const struct step *shrinking = NULL;
     for (unsigned i = a->step_count; i-- > 0;)
         if (a->options.revert ? a->steps[i].loses_history : a->steps[i].shrinks) shrinking = &a->steps[i];
-    if (history_is_older(&a->history, a->d) && !a->options.revert)
+    if (applied_files_is_older(&a->applied, a->d) && !a->options.revert)
         return ctl_error(
             a->c,
             "%s was applied before, and another version after it, so nothing was changed. Copy the "
             "current version to this machine, or go back to this one with --revert",
-            history_age_of(&a->history, a->d) == HISTORY_OLDER_FILE ? "this file" : "this password file");
+            applied_files_age_of(&a->applied, a->d) == AGE_OLDER_FILE ? "this file" : "this password file");
     if (!has_early_steps(a) && !has_no_obstacle(a)) return false;
     if (shrinking && a->c->yes && !a->c->dry_run && !a->options.shrink)
         return ctl_error(
@@ -147,24 +147,24 @@ static bool is_allowed(struct apply *a) {
 /* --- running --- */
 
 static bool is_superseded(struct apply *a) {
-    return history_is_older(&a->history, a->d) &&
+    return applied_files_is_older(&a->applied, a->d) &&
            !ctl_error(a->c, "another run has begun to apply another file, so this one stops");
 }
 
 /* The sentinel's copy of the record may lag, so the note is tried again while the change is harmless: the
  * same file, or the first note of a creation. */
-static enum history_result store_history(struct apply *a, bool is_applied) {
-    enum history_result result = HISTORY_CHANGED;
+static enum store_result store_applied_files(struct apply *a, bool is_applied) {
+    enum store_result result = STORE_CHANGED;
     struct buf known = {0};
-    buf_append_slice(&known, buf_slice(&a->history.text));
+    buf_append_slice(&known, buf_slice(&a->applied.text));
     CTL_WAIT(w, &a->c->link, CTL_WAIT_BRIEF_MS) {
-        a->history.moves |= a->adds_shards;
-        a->history.has_aof_default = a->layout.has_aof_default;
-        result = history_store(a->c, &a->history, a->d, a->knows_users ? &a->users : NULL, is_applied);
-        if (result != HISTORY_CHANGED || !fetch_record(a)) break;
-        bool is_of_creation = known.len == 0 && a->history.files.count == 1 && !a->history.is_unfinished;
-        if (!is_of_creation && !slice_eq(buf_slice(&known), buf_slice(&a->history.text)) &&
-            history_age_of(&a->history, a->d) != HISTORY_LATEST)
+        a->applied.moves |= a->adds_shards;
+        a->applied.has_aof_default = a->layout.has_aof_default;
+        result = applied_files_store(a->c, &a->applied, a->d, a->knows_users ? &a->users : NULL, is_applied);
+        if (result != STORE_CHANGED || !fetch_record(a)) break;
+        bool is_of_creation = known.len == 0 && a->applied.files.count == 1 && !a->applied.is_unfinished;
+        if (!is_of_creation && !slice_eq(buf_slice(&known), buf_slice(&a->applied.text)) &&
+            applied_files_age_of(&a->applied, a->d) != AGE_LATEST)
             break;
     }
     buf_deinit(&known);
@@ -173,9 +173,9 @@ static enum history_result store_history(struct apply *a, bool is_applied) {
 
 static bool note_file(struct apply *a, bool is_applied) {
     if (!apply_reach_sentinels(a)) return false;
-    switch (store_history(a, is_applied)) {
-    case HISTORY_STORED: return true;
-    case HISTORY_UNSUPPORTED:
+    switch (store_applied_files(a, is_applied)) {
+    case STORE_DONE: return true;
+    case STORE_UNSUPPORTED:
         if (is_applied)
             report(
                 a, "notice", "Notice: ",
@@ -183,8 +183,8 @@ static bool note_file(struct apply *a, bool is_applied) {
                 "an older copy is not recognised, and an option that is deleted from the file keeps its "
                 "value.");
         return true;
-    case HISTORY_CHANGED: return ctl_error(a->c, "another file was applied meanwhile, so this run stops");
-    case HISTORY_FAILED: break;
+    case STORE_CHANGED: return ctl_error(a->c, "another file was applied meanwhile, so this run stops");
+    case STORE_FAILED: break;
     }
     return ctl_error(a->c, "the sentinels cannot note the file: %s", a->c->link.why);
 }
@@ -344,11 +344,11 @@ bool apply_open(struct apply *a, struct ctl *c, const struct apply_options *opti
         !(a->options.no_local || folder_changes_check(&a->machine, false)) || !fetch_first_record(a) ||
         !compute_layout(a, &a->layout) ||
         !edits_check(&a->machine,
-                     &(struct edits){.way = EDITS_BY_APPLY, .layout = &a->layout, .history = &a->history}))
+                     &(struct edits){.way = EDITS_BY_APPLY, .layout = &a->layout, .applied = &a->applied}))
         return false;
-    a->must_rewrite = a->history.is_unfinished;
-    a->is_repeated = a->history.is_unfinished && history_age_of(&a->history, a->d) == HISTORY_LATEST;
-    a->has_new_file = a->history.is_unfinished || history_age_of_file(&a->history, a->d) != HISTORY_LATEST;
+    a->must_rewrite = a->applied.is_unfinished;
+    a->is_repeated = a->applied.is_unfinished && applied_files_age_of(&a->applied, a->d) == AGE_LATEST;
+    a->has_new_file = a->applied.is_unfinished || applied_files_age_of_file(&a->applied, a->d) != AGE_LATEST;
     a->observed = mem_zalloc(a->layout.process_count * sizeof(*a->observed));
     list_sentinels(&a->layout, &a->sentinels);
     (void)buf_cstr(&a->sentinels);
@@ -362,7 +362,7 @@ void apply_close(struct apply *a) {
     a->c->server_login.password = a->given_passwords[1];
     buf_deinit(&a->sentinels);
     plan_clear(a);
-    history_deinit(&a->history);
+    applied_files_deinit(&a->applied);
     view_deinit(&a->view);
     layout_deinit(&a->layout);
     mem_free(a->observed);

@@ -265,7 +265,7 @@ static void compare_groups(struct apply *a) {
 static void compare_slots(struct apply *a) {
     const struct record *r = &a->view.record;
     bool is_moving = move_plan_is_active(&r->plan) && !move_plan_is_automatic(r->plan.id);
-    bool was_cut_short = a->history.moves &&
+    bool was_cut_short = a->applied.moves &&
                          (r->plan.state == PLAN_FAILED || r->plan.state == PLAN_CANCELLED) &&
                          !move_plan_is_automatic(r->plan.id);
     if (is_moving)

@@ -327,7 +327,7 @@ static void compare_hidden(struct apply *a, struct comparison *found, const stru
 static void compare_ports(struct apply *a, const struct restart_verdict *v, const struct layout_process *p) {
     const char *host = a->d->machines[p->machine].host;
     if (p->machine == a->machine.index || !v->tells_labels ||
-        !relocate_is_due_at(a->d, &a->layout, &a->history, p, buf_slice(&v->next_label)))
+        !relocate_is_due_at(a->d, &a->layout, &a->applied, p, buf_slice(&v->next_label)))
         return;
     plan_await_up(a, "The processes on %s have other ports than this file gives them.", host);
     plan_note(&a->machines_without_up, "%s", host);

@@ -331,9 +331,10 @@ void passwords_note(struct apply *a) {
     LAYOUT_FOR(p, &a->layout) {
         if (observed_of(a, p)->is_uncompared) return;
     }
-    if (!a->passwords_match || a->history.salt[0] == '\0' || history_has_later_passwords(&a->history, a->d))
+    if (!a->passwords_match || a->applied.salt[0] == '\0' ||
+        applied_files_has_later_passwords(&a->applied, a->d))
         return;
-    if (history_has_passwords(&a->history, a->d) ||
-        (apply_reach_sentinels(a) && history_store_passwords(a->c, &a->history, a->d) == HISTORY_STORED))
+    if (applied_files_has_passwords(&a->applied, a->d) ||
+        (apply_reach_sentinels(a) && applied_files_store_passwords(a->c, &a->applied, a->d) == STORE_DONE))
         stored_passwords_drop_former(a->machine.folder);
 }

@@ -5,7 +5,7 @@
 #include "common/memory/facts.h"
 #include "common/memory/resource.h"
 #include "ctl/core/view.h"
-#include "ctl/deployment/history.h"
+#include "ctl/deployment/applied_files.h"
 #include "ctl/deployment/machine.h"
 
 struct apply_options {
@@ -91,7 +91,7 @@ struct apply {
 
     /* Of the latest comparison. */
     struct view view; /* only its record */
-    struct history history;
+    struct applied_files applied;
     struct step *steps; /* owned; sorted by stage */
     unsigned step_count;
     bool adds_shards;

@@ -109,7 +109,7 @@ static void compare_server(struct apply *a, const struct layout_process *p, stru
     if (!fetch_users(a, p, &actual)) return;
     for (size_t i = 0; i < wanted->count; i++) {
         struct slice name = slice_of(wanted->list[i]->name);
-        bool is_named = texts_find(&a->users, name) || history_has_user(&a->history, name);
+        bool is_named = texts_find(&a->users, name) || applied_files_has_user(&a->applied, name);
         if (!is_named || texts_find(&found->set, name) || has_user(&actual, wanted->list[i])) continue;
         plan_user(a, wanted->list[i]);
         texts_add(&found->set, name, 0);
@@ -117,13 +117,13 @@ static void compare_server(struct apply *a, const struct layout_process *p, stru
     for (size_t i = 0; i < actual.count; i++) {
         const char *name = actual.list[i]->name;
         if (users_find(wanted, slice_of(name))) continue;
-        if (history_has_user(&a->history, slice_of(name)))
+        if (applied_files_has_user(&a->applied, slice_of(name)))
             plan_note(&found->deleted, "%s", name);
         else if (acl_user_is_role(actual.list[i]))
             continue;
-        else if (history_lacks_users(&a->history) && is_unshared(a, p, name))
+        else if (applied_files_lacks_users(&a->applied) && is_unshared(a, p, name))
             plan_note(a->has_new_file ? &found->deleted : &found->doubtful, "%s", name);
-        else if (history_lacks_users(&a->history) && a->has_new_file)
+        else if (applied_files_lacks_users(&a->applied) && a->has_new_file)
             plan_note(&found->doubtful, "%s", name);
     }
     users_clear(&actual);
@@ -174,7 +174,7 @@ static bool read_wanted(struct apply *a, struct file_users *out) {
 }
 
 static bool is_managed(const struct apply *a) {
-    return a->knows_users && (a->history.users.count || a->users.count);
+    return a->knows_users && (a->applied.users.count || a->users.count);
 }
 
 void file_users_compare(struct apply *a) {
@@ -212,11 +212,11 @@ void file_users_compare(struct apply *a) {
 
 /* The record is read again, because this run or another machine's may have changed it. */
 void file_users_note(struct apply *a, bool is_in_force) {
-    if (!is_managed(a) || a->history.salt[0] == '\0' || !apply_reach_sentinels(a)) return;
+    if (!is_managed(a) || a->applied.salt[0] == '\0' || !apply_reach_sentinels(a)) return;
     CTL_WAIT(w, &a->c->link, CTL_WAIT_BRIEF_MS) {
-        if (history_store_users(a->c, &a->history, &a->users, is_in_force) != HISTORY_CHANGED) break;
+        if (applied_files_store_users(a->c, &a->applied, &a->users, is_in_force) != STORE_CHANGED) break;
         struct view now = {0};
-        if (view_fetch(&now, &a->c->link)) history_read(&a->history, &now.record);
+        if (view_fetch(&now, &a->c->link)) applied_files_read(&a->applied, &now.record);
         view_deinit(&now);
     }
 }

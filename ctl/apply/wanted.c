@@ -18,8 +18,8 @@ static void choose_names(const struct apply *a, const struct layout_process *p, 
     const struct deployment *d = a->d;
     for (unsigned i = 0; i < d->options[p->kind].count; i++)
         add_name(names, d->options[p->kind].all[i].name);
-    for (size_t i = 0; i < a->history.options.count; i++)
-        if (a->history.options.items[i].tag == p->kind) add_name(names, a->history.options.items[i].bytes);
+    for (size_t i = 0; i < a->applied.options.count; i++)
+        if (a->applied.options.items[i].tag == p->kind) add_name(names, a->applied.options.items[i].bytes);
     if (p->kind == PROCESS_SERVER && deployment_divides(d, "maxmemory")) add_name(names, "maxmemory");
     if (p->kind == PROCESS_SERVER && deployment_divides(d, "maxdisk")) add_name(names, "maxdisk");
     if (p->kind == PROCESS_SERVER && d->machines[p->machine].disk_dir) add_name(names, "disk-dir");
@@ -31,7 +31,7 @@ static void choose_names(const struct apply *a, const struct layout_process *p, 
     if (p->kind == PROCESS_SENTINEL) add_name(names, "view-port");
     if (p->kind == PROCESS_PROXY) add_name(names, "databases");
     if (p->kind == PROCESS_PROXY && (deployment_option(d, PROCESS_SERVER, "protected-mode") ||
-                                     texts_find(&a->history.options, SLICE("protected-mode"))))
+                                     texts_find(&a->applied.options, SLICE("protected-mode"))))
         add_name(names, "protected-mode");
     if (d->tls.cert_file == NULL) return;
     add_name(names, "tls-cert-file");

@@ -9,8 +9,8 @@
 #include "ctl/attach/local_proxy.h"
 #include "ctl/commands/commands.h"
 #include "ctl/deployment/access.h"
+#include "ctl/deployment/applied_files.h"
 #include "ctl/deployment/children.h"
-#include "ctl/deployment/history.h"
 #include "ctl/deployment/ownership.h"
 #include "ctl/deployment/units.h"
 #include <stdio.h>
@@ -166,7 +166,7 @@ static int report_waiting(struct ctl *c, const char *reason) {
     return 0;
 }
 
-static bool lacks_shared_options(const struct history *h) {
+static bool lacks_shared_options(const struct applied_files *h) {
     for (size_t i = 0; h->proxy_options.len == 0 && i < h->options.count; i++) {
         struct slice name = text_slice(&h->options.items[i]);
         if (h->options.items[i].tag == PROCESS_PROXY ? shared_proxy_options_have(name)
@@ -176,7 +176,7 @@ static bool lacks_shared_options(const struct history *h) {
     return false;
 }
 
-static bool accepts_own_password(const struct history *h, const struct deployment *d) {
+static bool accepts_own_password(const struct applied_files *h, const struct deployment *d) {
     const struct texts *own = &d->passwords[PROCESS_PROXY];
     char digest[APPLIED_DIGEST_LEN + 1];
     for (size_t i = 0; h->accepted.count && i < own->count; i++) {
@@ -189,8 +189,8 @@ static bool accepts_own_password(const struct history *h, const struct deploymen
 /* Names what clients would find different at the deployment's own proxies. */
 static void warn_of_differences(struct ctl *c, const struct record *r) {
     const struct attachment *a = c->attachment;
-    struct history h = {0};
-    history_read(&h, r);
+    struct applied_files h = {0};
+    applied_files_read(&h, r);
     if (lacks_shared_options(&h))
         ctl_say(c, "Warning: this proxy does not know the deployment's proxy options yet. Run 'torc-ctl "
                    "apply' once on a Torc machine.\n");
@@ -200,7 +200,7 @@ static void warn_of_differences(struct ctl *c, const struct record *r) {
     if (r->sentinels[0].site[0] && !a->settings[ATTACHMENT_SITE])
         ctl_say(c,
                 "Warning: the deployment has sites, and this proxy is in none. Name its site with --site.\n");
-    history_deinit(&h);
+    applied_files_deinit(&h);
 }
 
 static int report(struct ctl *c, const struct record *r, struct buf *silence) {

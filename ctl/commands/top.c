@@ -118,7 +118,7 @@ static bool turn(const struct top *t) {
     return collector_login(t->collector) <= LOGIN_ACCEPTED;
 }
 
-/* A rate needs two replies, so a single overview waits for the history's second point. */
+/* A rate needs two replies, so a single overview waits for the trend's second point. */
 static bool wait_for_figures(const struct top *t) {
     int64_t until_us = io_now_us(t->ctl->link.io) + FIRST_WAIT_US + t->collector->interval_us;
     const struct collector *c = t->collector;

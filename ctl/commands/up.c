@@ -15,11 +15,11 @@
 #include "ctl/commands/up_wait.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/all_cores.h"
+#include "ctl/deployment/applied_files.h"
 #include "ctl/deployment/capacity.h"
 #include "ctl/deployment/children.h"
 #include "ctl/deployment/edits.h"
 #include "ctl/deployment/folder_changes.h"
-#include "ctl/deployment/history.h"
 #include "ctl/deployment/locate.h"
 #include "ctl/deployment/machine_setup.h"
 #include "ctl/deployment/ownership.h"
@@ -51,7 +51,7 @@ static bool start_once(struct up *u) {
 /* Asks which processes answer, and which record they have. */
 static void look_around(struct up *u) {
     existence_ask(&u->found, &u->machine, &u->layout);
-    history_read(&u->history, &u->found.view.record);
+    applied_files_read(&u->applied, &u->found.view.record);
 }
 
 /* A sentinel without a record finds the others, or rebuilds their record, through a server that has one. */
@@ -98,8 +98,8 @@ static enum step follow_record(struct up *u) {
         return STEP_FAILED;
     }
     if (u->followed_version != v->record.version) {
-        bool may_retire = u->found.has_majority && !history_is_older(&u->history, m->deployment);
-        if (!compute(u, &u->layout, &v->record) || !relocate_note_ports(m, &u->layout, &u->history) ||
+        bool may_retire = u->found.has_majority && !applied_files_is_older(&u->applied, m->deployment);
+        if (!compute(u, &u->layout, &v->record) || !relocate_note_ports(m, &u->layout, &u->applied) ||
             !start_layout(u) || !existence_remember(m, buf_slice(&v->text)) ||
             (may_retire && !retire_leftovers(m, &u->layout, &v->record)))
             return STEP_FAILED;
@@ -245,10 +245,11 @@ static bool sets_no_password(struct ctl *c) {
 }
 
 static bool check_edits(struct up *u, enum edits_way way) {
-    if (u->found.view.record.group_count == 0) history_recall(&u->history, u->c->link.io, u->machine.folder);
+    if (u->found.view.record.group_count == 0)
+        applied_files_recall(&u->applied, u->c->link.io, u->machine.folder);
     struct edits edits = {.way = way,
                           .layout = &u->layout,
-                          .history = &u->history,
+                          .applied = &u->applied,
                           .found = &u->found,
                           .resets_passwords = u->resets_passwords};
     return edits_check(&u->machine, &edits);
@@ -274,7 +275,7 @@ static int run_up(struct up *u, const struct up_options *options, int64_t timeou
     u->stays = options->foreground ||
                (m->runner == &children_runner && !options->detach && !children_have_parent(m));
     if ((options->is_new && !existence_forget(m)) || (u->stays && !children_stay_in_foreground(m)) ||
-        !relocate_prepare(m, &u->layout, &u->history) || !read_folder(u, options->is_new) ||
+        !relocate_prepare(m, &u->layout, &u->applied) || !read_folder(u, options->is_new) ||
         !up_passwords_prepare(m, &u->layout, u->resets_passwords) || !placed_snapshots_keep(m) ||
         !machine_resume(m, &u->layout))
         return ctl_fail("up", u->c->error);
@@ -306,7 +307,7 @@ int ctl_up(struct ctl *c, int count, char **words) {
     layout_deinit(&u.first);
     layout_deinit(&u.layout);
     existence_deinit(&u.found);
-    history_deinit(&u.history);
+    applied_files_deinit(&u.applied);
     buf_deinit(&u.note);
     buf_deinit(&u.waits_for);
     return code;

@@ -6,7 +6,7 @@
 #include "common/record/applied.h"
 #include "common/sites/zones.h"
 #include "ctl/commands/commands.h"
-#include "ctl/deployment/history.h"
+#include "ctl/deployment/applied_files.h"
 #include <stdio.h>
 #include <unistd.h>
 
@@ -124,9 +124,9 @@ static bool create(struct machine *m, const struct layout *first, bool has_group
     bool ok = has_groups ? ctl_connect_sentinel(c) : create_groups(c, first);
     for (unsigned i = 0; ok && i < first->group_count; i++)
         ok = set_up_group(c, first->groups[i]);
-    const struct history history = {.has_aof_default = first->has_aof_default};
+    const struct applied_files applied = {.has_aof_default = first->has_aof_default};
     ok = ok && set_up_sites(c) &&
-         (history_store(c, &history, c->deployment, NULL, true) != HISTORY_FAILED ||
+         (applied_files_store(c, &applied, c->deployment, NULL, true) != STORE_FAILED ||
           !ctl_fail("the sentinels cannot note the file", c->link.why));
     c->is_quiet = false;
     c->json = json;

@@ -24,7 +24,8 @@ static bool has_differences(const struct apply *a) {
 /* Other machines may be starting, and the last steps of a creation take a moment to show. */
 static bool may_pass(const struct apply *a) {
     if (a->has_silent_member) return true;
-    return a->step_count && (a->history.text.len == 0 || history_age_of(&a->history, a->d) == HISTORY_LATEST);
+    return a->step_count &&
+           (a->applied.text.len == 0 || applied_files_age_of(&a->applied, a->d) == AGE_LATEST);
 }
 
 /* A file without replicas has accepted that nothing is redundant. */
@@ -53,7 +54,7 @@ static void warn_of_values_in_memory(const struct machine *m) {
     io_disk_close(io, fd);
 }
 
-static void say_warnings(const struct up_report *r, const struct history *history) {
+static void say_warnings(const struct up_report *r, const struct applied_files *applied) {
     const struct ctl *c = r->machine->ctl;
     const struct findings *found = &r->view->findings;
     if (c->deployment->replicas == 0) ctl_say(c, "The file asks for no replicas, so there is no failover.\n");
@@ -63,7 +64,7 @@ static void say_warnings(const struct up_report *r, const struct history *histor
     if (r->machine->index < 0)
         ctl_say(c, "%s does not list this machine. If it has left, 'torc-ctl down' stops its processes.\n",
                 c->deployment->path);
-    if (history_is_older(history, c->deployment))
+    if (applied_files_is_older(applied, c->deployment))
         ctl_say(c,
                 "A later version of %s has been applied. This machine's processes now "
                 "start with the older settings; unless you mean to go back, copy the later version here and "
@@ -141,12 +142,12 @@ static void say_differences(const struct apply *a) {
     if (text.len) ctl_say(c, "Run 'torc-ctl up' with this file on %s.\n", buf_cstr(&text));
     if (differs)
         ctl_say(c, "%s 'torc-ctl apply%s%s' to take these steps.%s\n",
-                history_is_older(&a->history, a->d) ? "Only if you mean to go back, run"
-                : a->obstacles.count                ? "Then run"
-                                                    : "Run",
-                history_is_older(&a->history, a->d) ? " --revert"
-                : shrinks                           ? " --shrink"
-                                                    : "",
+                applied_files_is_older(&a->applied, a->d) ? "Only if you mean to go back, run"
+                : a->obstacles.count                      ? "Then run"
+                                                          : "Run",
+                applied_files_is_older(&a->applied, a->d) ? " --revert"
+                : shrinks                                 ? " --shrink"
+                                                          : "",
                 a->downtime.count ? " --force" : "",
                 a->downtime.count ? " Clients will wait or get errors during the restarts." : "");
     buf_deinit(&text);
@@ -193,7 +194,7 @@ bool up_report(const struct up_report *r) {
     if (!waits) {
         if (is_compared) passwords_note(&a);
         if (is_compared) file_users_note(&a, is_ready);
-        say_warnings(r, &a.history);
+        say_warnings(r, &a.applied);
         if (is_compared)
             say_differences(&a);
         else

@@ -3,8 +3,8 @@
 #define TORC_CTL_UP_WAIT_H
 
 #include "ctl/core/takeover_wait.h"
+#include "ctl/deployment/applied_files.h"
 #include "ctl/deployment/existence.h"
-#include "ctl/deployment/history.h"
 
 enum step { STEP_FAILED, STEP_DONE, STEP_WAITS_FOR_OTHERS, STEP_WAITS };
 
@@ -14,15 +14,15 @@ struct up {
     struct layout first;  /* without a record */
     struct layout layout; /* with the last record that is known */
     struct existence found;
-    struct history history;    /* of the record that was found */
-    uint64_t followed_version; /* of a majority's record to which the processes were adjusted, or 0 */
-    struct buf note;           /* the path of a note that the deployment has existed; empty: none */
-    struct buf waits_for;      /* what the last step has waited for, as a sentence */
-    bool has_started;          /* the processes of `layout` */
-    bool is_last_step;         /* before the timeout */
-    bool awaits_servers;       /* the shards serve, but this machine's servers are not ready */
-    bool leaves_creation;      /* its last settings have failed, and are left to `apply` */
-    bool stays;                /* in the foreground */
+    struct applied_files applied; /* of the record that was found */
+    uint64_t followed_version;    /* of a majority's record to which the processes were adjusted, or 0 */
+    struct buf note;              /* the path of a note that the deployment has existed; empty: none */
+    struct buf waits_for;         /* what the last step has waited for, as a sentence */
+    bool has_started;             /* the processes of `layout` */
+    bool is_last_step;            /* before the timeout */
+    bool awaits_servers;          /* the shards serve, but this machine's servers are not ready */
+    bool leaves_creation;         /* its last settings have failed, and are left to `apply` */
+    bool stays;                   /* in the foreground */
     bool is_all_cores, is_lost, resets_passwords;
     int64_t began_ms, serving_since_us;
     /* Of the servers that load, sync or build indexes: */

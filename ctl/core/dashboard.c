@@ -147,15 +147,15 @@ static void print_findings(struct screen *s, const struct overview *o) {
 }
 
 static double figure_at(const struct collector *c, unsigned index, size_t offset) {
-    return *(const double *)((const char *)collector_history_at(c, index) + offset);
+    return *(const double *)((const char *)collector_trend_at(c, index) + offset);
 }
 
-/* One column for each point, from zero to the greatest. `offset` picks a figure of struct history_point. */
+/* One column for each point, from zero to the greatest. `offset` picks a figure of struct trend_point. */
 static void print_chart(struct screen *s, const struct collector *c, const char *label, size_t offset,
                         struct figure (*format)(double)) {
     static const char *const bars[2][8] = {{"_", ".", ",", "-", "=", "+", "*", "#"},
                                            {"▁", "▂", "▃", "▄", "▅", "▆", "▇", "█"}};
-    unsigned length = collector_history_length(c);
+    unsigned length = collector_trend_length(c);
     unsigned width = s->style->columns > CHART_LABEL ? s->style->columns - CHART_LABEL : CHART_COLUMNS;
     unsigned first = length > width ? length - width : 0;
     struct buf chart = {0};
@@ -302,9 +302,9 @@ void dashboard_print(const struct overview *o, const struct dashboard_style *sty
          clock_text(io_wall_us(c->config.io) / 1000).chars, style->rows ? "    (q quits)" : "");
     print_findings(&s, o);
     gap(&s);
-    print_chart(&s, c, "Requests/s", offsetof(struct history_point, requests), count_text);
-    print_chart(&s, c, "Latency p99", offsetof(struct history_point, p99_us), duration_text);
-    print_chart(&s, c, "Memory", offsetof(struct history_point, memory_bytes), bytes_text);
+    print_chart(&s, c, "Requests/s", offsetof(struct trend_point, requests), count_text);
+    print_chart(&s, c, "Latency p99", offsetof(struct trend_point, p99_us), duration_text);
+    print_chart(&s, c, "Memory", offsetof(struct trend_point, memory_bytes), bytes_text);
     gap(&s);
     print_servers(&s, o);
     print_proxies(&s, o);

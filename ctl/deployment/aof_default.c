@@ -1,11 +1,11 @@
-/* The record's history decides, so machines that join later agree with the others. There is no history during
- * the creation, or after the record was rebuilt. Then this machine's configurations decide. They also do
- * after an `apply` of an earlier release, which drops the word from the history. */
+/* The record's line of applied files decides, so machines that join later agree with the others. There is no
+ * such line during the creation, or after the record was rebuilt. Then this machine's configurations decide.
+ * They also do after an `apply` of an earlier release, which drops the word from that line. */
 #include "ctl/deployment/aof_default.h"
 #include "common/base/mem.h"
 #include "common/io/io_private_file.h"
+#include "ctl/deployment/applied_files.h"
 #include "ctl/deployment/existence.h"
-#include "ctl/deployment/history.h"
 #include "ctl/deployment/label.h"
 
 struct marks {
@@ -30,20 +30,20 @@ static struct marks count_configurations(const struct machine *m) {
 }
 
 /* A new machine marks its configurations until it has found the record, also that of an older deployment. */
-static bool is_on_here(const struct machine *m, const struct record *r, bool has_history) {
+static bool is_on_here(const struct machine *m, const struct record *r, bool has_applied) {
     struct buf note = {0};
     struct marks marks = count_configurations(m);
     bool has_seen_record = existence_is_remembered(m, &note);
     buf_deinit(&note);
-    if (has_history) return has_seen_record && marks.marked && marks.unmarked == 0;
+    if (has_applied) return has_seen_record && marks.marked && marks.unmarked == 0;
     bool is_first_start = !(r && r->group_count) && marks.unmarked == 0 && !has_seen_record;
     return marks.marked || is_first_start;
 }
 
 bool aof_default_is_on(const struct machine *m, const struct record *r) {
-    struct history history = {0};
-    if (r) history_read(&history, r);
-    bool is_on = history.has_aof_default || is_on_here(m, r, history.salt[0]);
-    history_deinit(&history);
+    struct applied_files applied = {0};
+    if (r) applied_files_read(&applied, r);
+    bool is_on = applied.has_aof_default || is_on_here(m, r, applied.salt[0]);
+    applied_files_deinit(&applied);
     return is_on;
 }

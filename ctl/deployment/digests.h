@@ -1,4 +1,5 @@
-/* A cache of the slow digests of history.h. A run derives each one once, and an unchanged file needs none.
+/* A cache of the slow digests of applied_files.h. A run derives each one once, and an unchanged file needs
+ * none.
  *
  * `<folder>/digests` has a line `<SHA-256 of salt and text> <digest>` for each one that the last run has
  * used. Like the configurations, which have the passwords themselves, only its owner may read it. It may be

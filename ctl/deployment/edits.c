@@ -81,7 +81,7 @@ static bool can_connect(struct machine *m, const struct layout *l) {
 /* A sentinel that was replaced while it was silent joins again as soon as it runs. */
 static bool revives_no_sentinel(struct machine *m, const struct edits *e) {
     const struct record *r = &e->found->view.record;
-    if (!e->found->has_majority || history_age_of_file(e->history, m->deployment) != HISTORY_OLDER_FILE)
+    if (!e->found->has_majority || applied_files_age_of_file(e->applied, m->deployment) != AGE_OLDER_FILE)
         return true;
     struct process_folders folders = process_folders_read(m);
     bool ok = true;
@@ -102,10 +102,10 @@ static bool revives_no_sentinel(struct machine *m, const struct edits *e) {
 
 static bool can_start(struct machine *m, const struct edits *e) {
     return revives_no_sentinel(m, e) && (e->found->missing.len == 0 || transport_check(m, e->layout)) &&
-           relocate_check_logins(m, e->layout, e->history) &&
+           relocate_check_logins(m, e->layout, e->applied) &&
            up_passwords_check(m, e->layout, e->found,
                               e->resets_passwords ? UP_PASSWORDS_RESET : UP_PASSWORDS_START) &&
-           relocate_check(m, e->layout, e->history);
+           relocate_check(m, e->layout, e->applied);
 }
 
 /* --- restarts --- */
@@ -160,25 +160,25 @@ static bool has_running_peer(const struct machine *m, const struct layout *l) {
 
 bool edits_check_restart(struct machine *m) {
     struct record seen = {0};
-    struct history history = {0};
+    struct applied_files applied = {0};
     struct layout layout = {0};
     struct existence found = {0};
     bool ok = true;
     if (m->index < 0 || m->deployment->machine_count == 1) return true;
     access_recall_newest(m->ctl->link.io, m->folder, &seen);
-    history_read(&history, &seen);
-    bool may_be_edited = history_age_of(&history, m->deployment) != HISTORY_LATEST;
+    applied_files_read(&applied, &seen);
+    bool may_be_edited = applied_files_age_of(&applied, m->deployment) != AGE_LATEST;
     for (enum process_kind kind = 0; kind < PROCESS_KINDS; kind++)
         may_be_edited |= deployment_option(m->deployment, kind, "include") != NULL;
     if (may_be_edited && (ok = locate_layout(m, &layout, &seen)) && has_running_peer(m, &layout)) {
         existence_ask(&found, m, &layout);
         ok = edits_check(
             m, &(struct edits){
-                   .way = EDITS_BY_RESTART, .layout = &layout, .history = &history, .found = &found});
+                   .way = EDITS_BY_RESTART, .layout = &layout, .applied = &applied, .found = &found});
     }
     existence_deinit(&found);
     layout_deinit(&layout);
-    history_deinit(&history);
+    applied_files_deinit(&applied);
     record_deinit(&seen);
     return ok;
 }
@@ -187,7 +187,7 @@ bool edits_check_restart(struct machine *m) {
 
 /* can_connect estimates, and must not keep a deployment from starting with the file that it has run with. */
 bool edits_check(struct machine *m, const struct edits *e) {
-    bool is_edited = history_age_of_file(e->history, m->deployment) != HISTORY_LATEST;
+    bool is_edited = applied_files_age_of_file(e->applied, m->deployment) != AGE_LATEST;
     if (!machine_check_options(m, e->layout, is_edited) || (is_edited && !can_connect(m, e->layout)))
         return false;
     if (e->way == EDITS_BY_APPLY) return true;

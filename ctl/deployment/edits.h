@@ -5,8 +5,8 @@
 #ifndef TORC_CTL_DEPLOYMENT_EDITS_H
 #define TORC_CTL_DEPLOYMENT_EDITS_H
 
+#include "ctl/deployment/applied_files.h"
 #include "ctl/deployment/existence.h"
-#include "ctl/deployment/history.h"
 
 enum edits_way {
     EDITS_BY_APPLY,   /* the running processes are changed; the check asks none of them */
@@ -17,7 +17,7 @@ enum edits_way {
 struct edits {
     enum edits_way way;
     const struct layout *layout; /* of the file and the record */
-    const struct history *history;
+    const struct applied_files *applied;
     const struct existence *found; /* unused for EDITS_BY_APPLY */
     bool resets_passwords;
 };

@@ -7,7 +7,7 @@
 #include "common/conf/conf_managed.h"
 #include "common/io/io_private_file.h"
 #include "common/memory/resource.h"
-#include "ctl/deployment/history.h"
+#include "ctl/deployment/applied_files.h"
 #include "ctl/deployment/includes.h"
 #include "ctl/deployment/machine.h"
 
@@ -21,11 +21,11 @@ static int64_t limit_bytes(enum resource r, const char *limit) {
 }
 
 static bool is_file_applied(const struct machine *m) {
-    struct history history = {0};
-    history_recall(&history, m->ctl->link.io, m->folder);
+    struct applied_files applied = {0};
+    applied_files_recall(&applied, m->ctl->link.io, m->folder);
     bool is_applied =
-        !history.is_unfinished && history_age_of_file(&history, m->deployment) == HISTORY_LATEST;
-    history_deinit(&history);
+        !applied.is_unfinished && applied_files_age_of_file(&applied, m->deployment) == AGE_LATEST;
+    applied_files_deinit(&applied);
     return is_applied;
 }
 

@@ -29,7 +29,7 @@ struct change {
 struct relocation {
     struct machine *m;
     const struct layout *layout;
-    enum history_age age; /* of the file */
+    enum file_age age; /* of the file */
     struct process_folders folders;
     struct change *changes; /* owned; in the folders' order */
     unsigned count;
@@ -38,8 +38,8 @@ struct relocation {
 /* --- what changes --- */
 
 /* Release 0.3.0 has left no note, and has applied a file with new `ports` without moving a process. */
-static bool looks_outdated(unsigned lowest, unsigned first, enum history_age age) {
-    return lowest && age != HISTORY_LATEST && (lowest < first || lowest > first + GAP_MAX);
+static bool looks_outdated(unsigned lowest, unsigned first, enum file_age age) {
+    return lowest && age != AGE_LATEST && (lowest < first || lowest > first + GAP_MAX);
 }
 
 static bool is_member_on(const struct layout_process *p, int machine, enum process_kind kind) {
@@ -54,13 +54,13 @@ static unsigned lowest_port(const struct layout *l, int machine, enum process_ki
     return lowest;
 }
 
-bool relocate_is_due_at(const struct deployment *d, const struct layout *l, const struct history *h,
+bool relocate_is_due_at(const struct deployment *d, const struct layout *l, const struct applied_files *h,
                         const struct layout_process *p, struct slice label) {
     struct buf value = {0};
     unsigned long marked = strtoul(label_read_mark(label, LABEL_FIRST_PORT, &value), NULL, 10);
     buf_deinit(&value);
     if (marked) return marked != d->ports[p->kind];
-    return looks_outdated(lowest_port(l, p->machine, p->kind), d->ports[p->kind], history_age_of(h, d));
+    return looks_outdated(lowest_port(l, p->machine, p->kind), d->ports[p->kind], applied_files_age_of(h, d));
 }
 
 /* The file's first port, unless some process of this kind was numbered from another one. */
@@ -154,10 +154,12 @@ static bool has_dead_connections(const struct relocation *r, const struct local_
 
 /* New ports keep the folders' order, so the result is the same after an interruption. */
 static void relocation_init(struct relocation *r, struct machine *m, const struct layout *l,
-                            const struct history *h) {
+                            const struct applied_files *h) {
     unsigned next = 0; /* 0: this kind keeps its ports */
-    *r = (struct relocation){
-        .m = m, .layout = l, .age = history_age_of(h, m->deployment), .folders = process_folders_read(m)};
+    *r = (struct relocation){.m = m,
+                             .layout = l,
+                             .age = applied_files_age_of(h, m->deployment),
+                             .folders = process_folders_read(m)};
     r->changes = mem_alloc((r->folders.count + 1) * sizeof(*r->changes));
     PROCESS_FOLDERS_FOR(f, &r->folders) {
         const struct deployment_machine *machine = &m->deployment->machines[m->index];
@@ -179,7 +181,7 @@ static void relocation_deinit(struct relocation *r) {
     mem_free(r->changes);
 }
 
-const char *relocate_due_host(struct machine *m, const struct layout *l, const struct history *h) {
+const char *relocate_due_host(struct machine *m, const struct layout *l, const struct applied_files *h) {
     struct relocation r;
     relocation_init(&r, m, l, h);
     const char *host = r.count ? m->deployment->machines[m->index].host : NULL;
@@ -243,7 +245,7 @@ static bool can_change(const struct relocation *r, const struct change *c) {
     struct machine *m = r->m;
     const struct local_process *p = &c->folder->local;
     struct io_addr to;
-    if (r->age == HISTORY_OLDER_FILE && c->from.port != c->to.port && m->runner->is_running(m, p))
+    if (r->age == AGE_OLDER_FILE && c->from.port != c->to.port && m->runner->is_running(m, p))
         return ctl_error(m->ctl,
                          "%s would move %s back to the port %u, but a later version of that file has been "
                          "applied. Copy the later version here. To go back on purpose, run 'torc-ctl down', "
@@ -316,7 +318,7 @@ static bool has_metrics_port(const struct relocation *r, const struct change *c)
                c->folder->local.name, metrics.text, d->path);
 }
 
-bool relocate_check(struct machine *m, const struct layout *l, const struct history *h) {
+bool relocate_check(struct machine *m, const struct layout *l, const struct applied_files *h) {
     struct relocation r;
     bool ok = true;
     relocation_init(&r, m, l, h);
@@ -354,7 +356,7 @@ static const char *changed_login(struct machine *m, const struct process_folder 
     return agrees ? NULL : "the password";
 }
 
-bool relocate_check_logins(struct machine *m, const struct layout *l, const struct history *h) {
+bool relocate_check_logins(struct machine *m, const struct layout *l, const struct applied_files *h) {
     struct relocation r;
     const char *changed = NULL;
     relocation_init(&r, m, l, h);
@@ -411,7 +413,7 @@ static void print_note(const struct relocation *r, bool moves, struct buf *out) 
                                                                   : numbered_from(r, kind));
 }
 
-bool relocate_note_ports(struct machine *m, const struct layout *l, const struct history *h) {
+bool relocate_note_ports(struct machine *m, const struct layout *l, const struct applied_files *h) {
     struct relocation r;
     struct buf note = {0};
     if (m->index < 0 || machine_noted_port(m, PROCESS_SERVER)) return true;
@@ -446,7 +448,7 @@ static void update_proxy(struct machine *m, const struct layout *l, const struct
     buf_deinit(&configured);
 }
 
-bool relocate_prepare(struct machine *m, const struct layout *l, const struct history *h) {
+bool relocate_prepare(struct machine *m, const struct layout *l, const struct applied_files *h) {
     struct relocation r;
     struct buf note = {0};
     bool ok = true;

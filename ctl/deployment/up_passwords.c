@@ -2,7 +2,7 @@
  * password, drop the last one or one that was set at run time, or cut the process off from those that run. */
 #include "ctl/deployment/up_passwords.h"
 #include "ctl/deployment/acl_file.h"
-#include "ctl/deployment/history.h"
+#include "ctl/deployment/applied_files.h"
 #include "ctl/deployment/image.h"
 #include "ctl/deployment/stored_passwords.h"
 
@@ -132,21 +132,21 @@ static bool keeps_a_password(struct machine *m, const struct change *change) {
 bool up_passwords_check(struct machine *m, const struct layout *l, const struct existence *found,
                         enum up_passwords_occasion occasion) {
     bool resets = occasion == UP_PASSWORDS_RESET;
-    struct history here = {0}, live = {0};
-    const struct history *current = found->view.record.group_count ? &live : &here;
-    history_recall(&here, m->ctl->link.io, m->folder);
-    history_read(&live, &found->view.record);
-    bool ok = resets || !history_has_later_passwords(current, m->deployment) || fail_outdated(m);
-    bool is_applied = history_has_passwords(current, m->deployment);
+    struct applied_files here = {0}, live = {0};
+    const struct applied_files *current = found->view.record.group_count ? &live : &here;
+    applied_files_recall(&here, m->ctl->link.io, m->folder);
+    applied_files_read(&live, &found->view.record);
+    bool ok = resets || !applied_files_has_later_passwords(current, m->deployment) || fail_outdated(m);
+    bool is_applied = applied_files_has_passwords(current, m->deployment);
     m->ctl->deployment->sends_last_password = is_applied;
     LAYOUT_FOR(p, l) {
         struct change change = change_of(m, p);
         change.is_running &= occasion != UP_PASSWORDS_RESTART;
-        ok = ok && may_change(m, &change, found, history_has_passwords(&here, m->deployment), resets) &&
+        ok = ok && may_change(m, &change, found, applied_files_has_passwords(&here, m->deployment), resets) &&
              (resets || is_applied || keeps_a_password(m, &change));
     }
-    history_deinit(&here);
-    history_deinit(&live);
+    applied_files_deinit(&here);
+    applied_files_deinit(&live);
     return ok && (logs_in_with_files(m, found) || fail_mismatch(m));
 }
 
@@ -189,13 +189,13 @@ static bool servers_accept(struct machine *m, const struct layout *l) {
 
 bool up_passwords_follow(struct machine *m, const struct layout *l, const struct existence *found,
                          bool resets, bool stays) {
-    struct history h = {0};
-    history_read(&h, &found->view.record);
-    bool is_outdated = history_has_later_passwords(&h, m->deployment);
+    struct applied_files h = {0};
+    applied_files_read(&h, &found->view.record);
+    bool is_outdated = applied_files_has_later_passwords(&h, m->deployment);
     if (is_outdated && resets && found->has_majority &&
         ctl_link_reach(&m->ctl->link, found->sentinel.text, REACH_MS))
-        (void)history_store_passwords(m->ctl, &h, m->deployment); /* the next look shows a failure */
-    history_deinit(&h);
+        (void)applied_files_store_passwords(m->ctl, &h, m->deployment); /* the next look shows a failure */
+    applied_files_deinit(&h);
     if (is_outdated && !resets) {
         fail_outdated(m);
         /* A parent in the foreground stops its children after this failure. A request to stop would make it

@@ -143,7 +143,7 @@ static bool resume(struct follower *f, struct sync_link *l) {
         source_doubt(f->source, "the replication stream of %s is broken (%s)", address, l->link.why);
         return true;
     case SYNC_REFUSED: return ctl_error(c, "%s now refuses PSYNC: %s", address, l->link.why);
-    case SYNC_NO_HISTORY: break;
+    case SYNC_NO_COMMON_STREAM: break;
     }
     f->needs_copy = true;
     return ctl_error(

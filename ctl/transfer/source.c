@@ -130,7 +130,7 @@ static bool lock(struct source *s, unsigned i) {
 }
 
 /* A server that restarts without its files is empty, and a new copy would destroy the only good one. */
-static bool check_history(struct source *s, unsigned i) {
+static bool check_common_stream(struct source *s, unsigned i) {
     struct shard *sh = &s->shards.all[i];
     struct source_shard *state = &s->all[i];
     char run_id[SHARD_ID_LEN + 1], id[SHARD_ID_LEN + 1];
@@ -417,7 +417,7 @@ bool source_check(struct source *s, bool is_thorough) {
         else if (!complete_info(s, i, is_thorough) || !lock(s, i))
             return false;
         if (!s->all[i].is_usable) continue;
-        if (!check_history(s, i) || !check_counting(s, i)) return false;
+        if (!check_common_stream(s, i) || !check_counting(s, i)) return false;
         check_activity(s, i);
         check_uplink(s, i, began_us, is_thorough);
     }

@@ -273,7 +273,7 @@ static bool ask_to_continue(struct sync_link *l, char line[LINE_MAX_LEN]) {
 }
 
 /* A server that cannot continue may hold back its reply until it can begin a snapshot. */
-static bool lacks_history(struct sync_link *l) {
+static bool lacks_common_stream(struct sync_link *l) {
     struct slice info = buf_slice(&l->shard->info);
     bool knows_id = info_text_is(info, "master_replid", l->id) ||
                     (info_text_is(info, "master_replid2", l->id) &&
@@ -284,7 +284,7 @@ static bool lacks_history(struct sync_link *l) {
 enum sync_resumption sync_link_resume(struct sync_link *l) {
     char line[LINE_MAX_LEN];
     must(l->is_lost);
-    if (lacks_history(l)) return SYNC_NO_HISTORY;
+    if (lacks_common_stream(l)) return SYNC_NO_COMMON_STREAM;
     if (!shake_hands(l)) {
         snprintf(line, sizeof(line), "-%s", l->link.why);
     } else if (!ask_to_continue(l, line)) {
@@ -296,7 +296,7 @@ enum sync_resumption sync_link_resume(struct sync_link *l) {
         return SYNC_RESUMED;
     }
     sync_link_drop(l, line + 1);
-    return line[0] == '+' ? SYNC_NO_HISTORY : is_refusal(line) ? SYNC_REFUSED : SYNC_NOT_NOW;
+    return line[0] == '+' ? SYNC_NO_COMMON_STREAM : is_refusal(line) ? SYNC_REFUSED : SYNC_NOT_NOW;
 }
 
 bool sync_link_follow(struct sync_link *l, uint64_t limit,

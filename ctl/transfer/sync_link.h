@@ -64,9 +64,9 @@ void sync_link_drop(struct sync_link *l, const char *why);
 
 enum sync_resumption {
     SYNC_RESUMED,
-    SYNC_NOT_NOW,   /* link.why has the reason, as for the next */
-    SYNC_REFUSED,   /* the server no longer allows replication */
-    SYNC_NO_HISTORY /* it lacks the stream from `offset` on */
+    SYNC_NOT_NOW,         /* link.why has the reason, as for the next */
+    SYNC_REFUSED,         /* the server no longer allows replication */
+    SYNC_NO_COMMON_STREAM /* it lacks the stream from `offset` on */
 };
 /* Connects a lost link to its shard's present address, and asks for the rest of the stream. */
 enum sync_resumption sync_link_resume(struct sync_link *l);

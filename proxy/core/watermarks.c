@@ -71,11 +71,11 @@ uint64_t watermarks_get(struct watermarks *w, uint16_t shard, const struct posit
     const struct watermark *mark = watermark_of(w, shard);
     uint64_t clock = w->clock;
     if (mark->renewed_at < mark->lost_at || mark->renewed_at < w->all_lost_at)
-        *need = (struct position){.history = 0};
-    else if (mark->highest.history)
+        *need = (struct position){.stream = 0};
+    else if (mark->highest.stream)
         *need = mark->highest;
     else
-        *need = (struct position){.history = latest->history, .map_epoch = latest->map_epoch};
+        *need = (struct position){.stream = latest->stream, .map_epoch = latest->map_epoch};
     unlock(w);
     return clock;
 }
@@ -84,10 +84,9 @@ void watermarks_raise(struct watermarks *w, uint16_t shard, const struct positio
     lock(w);
     struct watermark *mark = watermark_of(w, shard);
     struct position *highest = &mark->highest;
-    /* Of two histories, the reply that comes last need not be from the newer one. */
-    if (seen->history == 0 || (highest->history && highest->history != seen->history))
-        mark->lost_at = ++w->clock;
-    if (seen->history && highest->history != seen->history) *highest = *seen;
+    /* Of two streams, the reply that comes last need not be from the newer one. */
+    if (seen->stream == 0 || (highest->stream && highest->stream != seen->stream)) mark->lost_at = ++w->clock;
+    if (seen->stream && highest->stream != seen->stream) *highest = *seen;
     if (seen->offset > highest->offset) highest->offset = seen->offset;
     if (seen->map_epoch > highest->map_epoch) highest->map_epoch = seen->map_epoch;
     if (seen->is_primary && sent_at > mark->renewed_at) mark->renewed_at = sent_at;

@@ -21,8 +21,8 @@ struct watermarks *watermarks_shared(struct watermarks **shared);
 /* Loses them, if they exist. */
 void watermarks_lose_shared(struct watermarks **shared);
 
-/* Writes the position that a replica needs, without a history if the watermark is lost. `latest` is the
- * primary's last known one, whose history stands in for a shard of which nothing was seen. Returns the
+/* Writes the position that a replica needs, without a stream if the watermark is lost. `latest` is the
+ * primary's last known one, whose stream stands in for a shard of which nothing was seen. Returns the
  * clock. */
 uint64_t watermarks_get(struct watermarks *w, uint16_t shard, const struct position *latest,
                         struct position *need);

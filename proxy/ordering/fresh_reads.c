@@ -132,7 +132,7 @@ static void ask_stalled(struct upstream *u) {
 
 static struct upstream *choose_replica(struct upstream *owner, const struct position *need) {
     unsigned turn = owner->turn++;
-    for (unsigned i = 0; need->history && i < owner->replica_count; i++) {
+    for (unsigned i = 0; need->stream && i < owner->replica_count; i++) {
         struct upstream *u = owner->replicas[(turn + i) % owner->replica_count];
         if (u->progress.is_stalled) ask_stalled(u);
         owner->thread->stats.lagging_skipped += !replica_lag_is_allowed(u);
@@ -310,9 +310,9 @@ static struct backend *replica_backend(struct client *c, struct upstream *owner,
     route->flight = f->flight;
     route->server = b ? u : owner;
     if (b == NULL) return NULL;
-    if (!replica_lag_is_allowed(u)) fresh->need.history = 0;
+    if (!replica_lag_is_allowed(u)) fresh->need.stream = 0;
     fresh->wait.at_replica = f->has_replica_reads = true;
-    fresh->is_guess = fresh->need.history && !position_covers(&u->progress.latest, &fresh->need);
+    fresh->is_guess = fresh->need.stream && !position_covers(&u->progress.latest, &fresh->need);
     f->followers_max = FOLLOWERS_MIN;
     if (!position_covers(&b->position, &fresh->need)) positions_ask(b, true);
     return b;

@@ -20,7 +20,7 @@ static struct position parse(struct slice reply) {
     size_t start = 1 + strlen(verb_specs[VERB_POSITION].answer);
     struct slice rest = {reply.ptr + start, reply.len - start - 2};
     struct position p = {.is_primary = slice_eq(slice_take_until(&rest, ' '), SLICE("primary"))};
-    p.history = upstream_hash(slice_take_until(&rest, ' ')) | 1;
+    p.stream = upstream_hash(slice_take_until(&rest, ' ')) | 1;
     return next_number(&rest, &p.offset) && next_number(&rest, &p.map_epoch) ? p : unknown;
 }
 
@@ -58,7 +58,7 @@ static void on_position(struct request *r) {
     struct upstream *u = b->upstream;
     bool failed = r->flags & REQUEST_FAILED;
     struct position told = failed ? unknown : parse(buf_slice(&r->reply));
-    if (!failed && told.history == 0) note_refusal(u, buf_slice(&r->reply));
+    if (!failed && told.stream == 0) note_refusal(u, buf_slice(&r->reply));
     u->progress.latest = told;
     u->progress.questions--;
     if (!failed) u->progress.is_stalled = false;

@@ -13,7 +13,7 @@
  * connections. */
 struct position_wait {
     /* Must answer and let go of the request, or send it again. Its bytes are still in the outlet of `b`.
-     * Positions that the server did not tell have no history. */
+     * Positions that the server did not tell have no stream. */
     void (*settle)(struct backend *b, struct request *r, const struct position *before,
                    const struct position *after);
     bool at_replica; /* errors and lost connections are settled too, so that resends keep their order */

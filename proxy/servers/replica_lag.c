@@ -33,7 +33,7 @@ static void add_sample(struct upstream *u, int64_t asked_us) {
 void replica_lag_note(struct upstream *u, int64_t asked_us) {
     if (limit_us(u) == 0) return;
     if (u->primary) {
-        if (u->progress.latest.history == 0) u->progress.complete_us = 0;
+        if (u->progress.latest.stream == 0) u->progress.complete_us = 0;
         compare(u);
     } else if (u->progress.latest.is_primary) {
         add_sample(u, asked_us);

@@ -93,7 +93,7 @@ static bool position_of(const struct failover_member *m, struct member_position 
 
 /* A member that is still loading its files reports no data, and is asked again. */
 static bool has_final_report(const struct failover_member *m) {
-    return m->reported && m->data.completeness != DATA_NONE && m->data.history != HISTORY_DROPPED;
+    return m->reported && m->data.completeness != DATA_NONE && m->data.past != PAST_DROPPED;
 }
 
 /* --- the lease --- */
@@ -180,7 +180,7 @@ static const struct failover_member *best_candidate(const struct failover *f, bo
         struct member_position data;
         if (!takes_part(f, m) || !position_of(m, &data) || data.completeness == DATA_NONE) continue;
         if (data.epoch > f->promotion.epoch) continue; /* written in a group that it was in before */
-        if (data.history == HISTORY_DROPPED) continue;
+        if (data.past == PAST_DROPPED) continue;
         bool wiped = m->wiped && data.completeness != DATA_COMPLETE; /* its heartbeat may be the older news */
         if (wiped && f->fence_quorum && f->kind != FAILOVER_FORCED) continue;
         if (complete_only && data.completeness != DATA_COMPLETE) continue;

@@ -43,7 +43,7 @@ enum failover_hold failover_hold_reason(const struct failover *f, const struct m
     if (is_proven && !(is_back(p) && p->data.completeness == DATA_COMPLETE)) return HOLD_NONE;
     /* After a rollback, 0.3.0 may load all writes of an append-only file and yet report an earlier position.
      */
-    if (is_back(p) && p->data.lacks_history) return HOLD_NONE;
+    if (is_back(p) && p->data.lacks_past) return HOLD_NONE;
     if (f->stopped_at.offset) {
         if (rule_reaches_stop(data, &f->stopped_at)) return HOLD_NONE;
         return is_back(p) ? HOLD_FILES_LOST : HOLD_OUTLIVED;
@@ -56,7 +56,7 @@ enum failover_hold failover_hold_reason(const struct failover *f, const struct m
 
 bool failover_hold_awaits_dropped(const struct failover *f, const struct member_position *data) {
     for (const struct failover_member *m = f->members; m < f->members + f->member_count; m++) {
-        if (m->standby || !is_back(m) || m->data.history != HISTORY_DROPPED) continue;
+        if (m->standby || !is_back(m) || m->data.past != PAST_DROPPED) continue;
         if (m->data.epoch > f->promotion.epoch) continue; /* written in a group that it was in before */
         if (data == NULL || rule_compare(&m->data, data) > 0) return true;
     }
@@ -64,7 +64,7 @@ bool failover_hold_awaits_dropped(const struct failover *f, const struct member_
 }
 
 bool failover_hold_may_lack_writes(const struct failover *f, const struct member_position *data) {
-    bool has_restarted = data->completeness == DATA_UNCERTAIN || data->history != HISTORY_NONE;
+    bool has_restarted = data->completeness == DATA_UNCERTAIN || data->past != PAST_NONE;
     return has_restarted && f->fence_quorum == 0 && !f->awaits_all && !f->stopped_at.offset &&
            !has_witness(f);
 }

@@ -13,7 +13,7 @@ uint64_t failover_hold_awaited_offset(const struct record_group *g);
 /* `data` is the best candidate's. `is_proven`: a quorum for `acks` has reported. */
 enum failover_hold failover_hold_reason(const struct failover *f, const struct member_position *data,
                                         bool is_proven);
-/* Whether a replica with HISTORY_DROPPED may become the best candidate. `data` is NULL if there is none. */
+/* Whether a replica with PAST_DROPPED may become the best candidate. `data` is NULL if there is none. */
 bool failover_hold_awaits_dropped(const struct failover *f, const struct member_position *data);
 /* Whether a candidate that has restarted, in a group without acks, may lack acknowledged writes. */
 bool failover_hold_may_lack_writes(const struct failover *f, const struct member_position *data);

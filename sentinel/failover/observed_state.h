@@ -43,8 +43,8 @@ struct member_position {
     /* NONE: it has no usable data set, as in the middle of a full sync. COMPLETE: it has every write that
      * it ever acknowledged. UNCERTAIN: it may have lost some, for example in a restart. */
     enum { DATA_NONE, DATA_COMPLETE, DATA_UNCERTAIN } completeness;
-    enum member_history history;
-    bool lacks_history;     /* its release reports none */
+    enum member_past past;
+    bool lacks_past;        /* its release reports none */
     uint64_t control_bytes; /* at the stream's end, such as PING and messages; they change no data, and are in
                                no file */
 };

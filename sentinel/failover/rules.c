@@ -72,16 +72,16 @@ bool rule_reaches_stop(const struct member_position *data, const struct member_p
 }
 
 bool rule_may_be_outlived(const struct member_position *data) {
-    return data->history != HISTORY_NONE;
+    return data->past != PAST_NONE;
 }
 
 bool rule_is_witness(const struct member_position *data, bool is_primary, uint64_t epoch) {
     return data->completeness == DATA_COMPLETE &&
-           (is_primary || (data->history == HISTORY_NONE && data->epoch == epoch));
+           (is_primary || (data->past == PAST_NONE && data->epoch == epoch));
 }
 
 bool rule_needs_lost_files(const struct member_position *primary, const struct member_position *best) {
-    return primary->history == HISTORY_FILES_LOST && (best->history != HISTORY_NONE || best->offset == 0);
+    return primary->past == PAST_FILES_LOST && (best->past != PAST_NONE || best->offset == 0);
 }
 
 int64_t rule_awaits_files_until_us(bool is_loading, int64_t boot_deadline_us) {

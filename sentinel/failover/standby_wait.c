@@ -27,8 +27,7 @@ static bool has_survivor(const struct failover *f) {
 static bool owes_report(const struct failover_member *m) {
     if (!m->standby || (m->run[0] && !m->guarded)) return false;
     bool may_load = m->state == MEMBER_FENCED || m->state == MEMBER_SILENT;
-    return !m->reported || m->data.history == HISTORY_DROPPED ||
-           (m->data.completeness == DATA_NONE && may_load);
+    return !m->reported || m->data.past == PAST_DROPPED || (m->data.completeness == DATA_NONE && may_load);
 }
 
 /* Beyond proven data, the standby can have only unacknowledged writes of the same epoch. A later epoch shows

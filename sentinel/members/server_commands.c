@@ -118,8 +118,8 @@ static void on_detached(void *owner, struct slice reply) {
                                    .offset = numbers[1],
                                    .completeness = numbers[2] < 3 ? (int)numbers[2] : DATA_NONE,
                                    .control_bytes = (uint64_t)rest[1].count};
-    data.lacks_history = rest[2].type == 0;
-    if (rest[2].count > 0 && rest[2].count <= HISTORY_DROPPED) data.history = (int)rest[2].count;
+    data.lacks_past = rest[2].type == 0;
+    if (rest[2].count > 0 && rest[2].count <= PAST_DROPPED) data.past = (int)rest[2].count;
     if (rest[0].text.len == RECORD_ID_LEN) memcpy(data.run, rest[0].text.ptr, RECORD_ID_LEN);
     controller_member_detached(mon->controller, s->id, &data, watch_now_us(&mon->watch));
 }

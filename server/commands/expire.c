@@ -7,7 +7,7 @@
 #include "server/commands/support/journal.h"
 #include "server/keyspace/feed.h"
 #include "server/keyspace/request/keys.h"
-#include "server/keyspace/request/ttl_history.h"
+#include "server/keyspace/request/ttl_cache.h"
 
 enum expire_condition { IF_NONE = 1 << 0, IF_ANY = 1 << 1, IF_GREATER = 1 << 2, IF_LESS = 1 << 3 };
 
@@ -70,7 +70,7 @@ static void expire_generic(struct call *call, int64_t base_ms, int64_t unit_ms) 
     struct key_ref ref;
     key_open(call, 1, &ref);
     if (call->keyspace->ttls && !(conditions & (IF_ANY | IF_GREATER)))
-        ttl_history_note_expire(call->keyspace->ttls, call, call->argv[1], when);
+        ttl_cache_note_expire(call->keyspace->ttls, call, call->argv[1], when);
     if (key_entry(&ref) == NULL || !conditions_hold(conditions, key_entry(&ref), when)) {
         close_key(call, &ref);
         resp_int(call->reply, 0);

@@ -194,9 +194,9 @@ struct keyspace {
     struct trial *trial;            /* borrowed; NULL unless commands run on trial (trial.h) */
     struct walk *walk;              /* the snapshot under way, or NULL */
     struct receipt_table
-        *outlined_receipts;   /* borrowed; NULL unless it awaits data from a replayed command */
-    struct use_log *uses;     /* borrowed; gets the reads of clients. NULL: no primary wants them */
-    struct ttl_history *ttls; /* borrowed; is told of each EXPIRE. NULL before the first SETTLE */
+        *outlined_receipts; /* borrowed; NULL unless it awaits data from a replayed command */
+    struct use_log *uses;   /* borrowed; gets the reads of clients. NULL: no primary wants them */
+    struct ttl_cache *ttls; /* borrowed; is told of each EXPIRE. NULL before the first SETTLE */
     struct feed feed;
     struct disk *disk;                  /* borrowed (disk/disk.h); NULL: all values are in memory */
     bool unsettled;                     /* keyspace_settle has work */

@@ -278,7 +278,7 @@ static void cmd_guard_detach(struct call *call) {
     resp_int(call->reply, completeness(g));
     resp_bulk_cstr(call->reply, g->parts.run_id);
     resp_int(call->reply, is_empty ? 0 : (int64_t)(stream->applied - repl_stream_writes_end(stream)));
-    resp_int(call->reply, is_in_files ? HISTORY_DROPPED : guard_history(g));
+    resp_int(call->reply, is_in_files ? PAST_DROPPED : guard_past(g));
 }
 
 /* --- heartbeat connections --- */

@@ -132,7 +132,7 @@ static bool syncs_first(const struct guard *g) {
     return conf->appendonly && conf->fsync == JOURNAL_SYNC_ALWAYS;
 }
 
-/* Stores three facts without a request from a sentinel: its history (stops.c), a fence at the epoch of a
+/* Stores three facts without a request from a sentinel: its past (stops.c), a fence at the epoch of a
  * newer primary that the link has met, and whether writes are synced before they are acknowledged, which the
  * next start needs to know. */
 static void store_local_changes(struct guard *g) {
@@ -142,7 +142,7 @@ static void store_local_changes(struct guard *g) {
          newer_primary = newer_epoch > guard_min_epoch(g) && newer_epoch > next->fence_epoch;
     int64_t now_us = io_now_us(g->parts.io);
     if (g->store.busy || now_us - g->last_write_us < RETRY_US) return;
-    if (likely(!guard_update_history(g) && !newer_primary && syncs == next->synced)) return;
+    if (likely(!guard_update_past(g) && !newer_primary && syncs == next->synced)) return;
     g->last_write_us = now_us;
     next->synced = syncs;
     if (newer_primary)

@@ -31,9 +31,9 @@ unsigned guard_promised_replicas(struct guard *g);
 void guard_restore_stream(struct guard *g);
 /* Implements repl_membership.is_unconfirmed_after. */
 bool guard_is_unconfirmed_after(void *self, uint64_t offset);
-enum member_history guard_history(const struct guard *g);
-/* Brings the history in the store's `next` up to date. Returns whether that has to be written. */
-bool guard_update_history(struct guard *g);
+enum member_past guard_past(const struct guard *g);
+/* Brings the past in the store's `next` up to date. Returns whether that has to be written. */
+bool guard_update_past(struct guard *g);
 /* --- stale_data.c --- */
 void stale_data_start(struct guard *g);
 bool stale_data_awaits_first_record(const struct guard *g);

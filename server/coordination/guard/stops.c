@@ -58,7 +58,7 @@ static enum current_files current_files(const struct guard *g) {
     return before != FILES_NONE && is_current(g) ? FILES_OUTDATED : before;
 }
 
-bool guard_update_history(struct guard *g) {
+bool guard_update_past(struct guard *g) {
     struct durable_state *next = &g->store.next;
     const struct persist *p = g->parts.persist;
     if (g->server_stopping) return false;
@@ -76,16 +76,16 @@ bool guard_update_history(struct guard *g) {
     return true;
 }
 
-enum member_history guard_history(const struct guard *g) {
+enum member_past guard_past(const struct guard *g) {
     const struct durable_state *k = &g->store.next;
     uint64_t expected_offset = g->group ? k->saved_offset : GUARD_ANY_DATA;
-    if (is_current(g)) return HISTORY_NONE;
-    if (guard_persists(g) && g->parts.repl->stream.applied < expected_offset) return HISTORY_FILES_LOST;
-    return k->stopped ? HISTORY_STOPPED : HISTORY_NONE;
+    if (is_current(g)) return PAST_NONE;
+    if (guard_persists(g) && g->parts.repl->stream.applied < expected_offset) return PAST_FILES_LOST;
+    return k->stopped ? PAST_STOPPED : PAST_NONE;
 }
 
 bool guard_has_lost_files(const struct guard *g) {
-    return g->group && !guard_state_is_loading(g->state) && guard_history(g) == HISTORY_FILES_LOST;
+    return g->group && !guard_state_is_loading(g->state) && guard_past(g) == PAST_FILES_LOST;
 }
 
 /* The offset that the files will have when the server has ended, or 0 if it ends without saving. */
@@ -118,7 +118,7 @@ void guard_begin_stop(void *self) {
     char text[RECORD_ID_LEN + 48];
     if (g->server_stopping) return;
     if (guard_state_is_managed(g->state) && !guard_state_is_loading(g->state)) {
-        (void)guard_update_history(g);
+        (void)guard_update_past(g);
         g->stop_offset = saved_writes_end(g);
     }
     g->server_stopping = true;

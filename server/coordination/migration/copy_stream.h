@@ -4,7 +4,7 @@
  *      #keys <db> <slot> <keys in that table> <RDB records>    keys with small values, in bulk
  *      SELECT, and any write command                           pieces of large values; writes during the copy
  *      #drop <slot>                                            the slot will be sent again
- *      #ttls <item>                                            at the end: the slots' part of ttl_history.h
+ *      #ttls <item>                                            at the end: the slots' part of ttl_cache.h
  *      #watch <item>                                           at the end: see inherited_watches.h
  *      #library <text>, #script <text> <1 or 0>, …             state that is not keys (copy_state.h)
  *

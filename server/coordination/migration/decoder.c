@@ -14,7 +14,7 @@
 #include "server/exec/replay_values.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/arrival.h"
-#include "server/keyspace/request/ttl_history.h"
+#include "server/keyspace/request/ttl_cache.h"
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/state/inherited_watches.h"
 #include "server/memory/budget/budget.h"
@@ -192,7 +192,7 @@ static bool apply(struct decoder *d, const struct slice *argv, int argc) {
     }
     const struct state_entry *state = copy_state_entry(d->parts->keyspace, argv, argc);
     if (argc == 2 && slice_is(argv[0], COPY_TTLS))
-        state = state_of_aux(d->parts->keyspace, slice_of(ttl_history_state.name));
+        state = state_of_aux(d->parts->keyspace, slice_of(ttl_cache_state.name));
     if (state) return apply_state(d, state, argv[1]);
     if (is_allowed(d, argv, argc)) return run(d, argv, argc);
     return fail(

@@ -23,7 +23,7 @@
 #include "server/exec/levels.h"
 #include "server/keyspace/big_keys_list.h"
 #include "server/keyspace/request/trial.h"
-#include "server/keyspace/request/ttl_history.h"
+#include "server/keyspace/request/ttl_cache.h"
 #include "server/keyspace/state/inherited_watches.h"
 #include "server/value/cold_record.h"
 #include "server/value/value.h"
@@ -418,8 +418,8 @@ void export_finish(struct export *x) {
     if (x->finished || x->error || x->slot < SLOTS_COUNT) return;
     must(!x->encoder.walking && copy_queue_bytes(&x->deferred) == 0);
     put_new_state(x);
-    const struct ttl_history *ttls = x->parts->keyspace->ttls;
-    if (ttls && x->sends_ttls) ttl_history_each(ttls, &x->move.slots, put_ttls, &x->queue);
+    const struct ttl_cache *ttls = x->parts->keyspace->ttls;
+    if (ttls && x->sends_ttls) ttl_cache_each(ttls, &x->move.slots, put_ttls, &x->queue);
     if (x->sends_watches)
         inherited_watches_export(x->parts->keyspace, &x->parts->keyspace->pins, &x->move.slots, put_watch,
                                  &x->queue);

@@ -19,7 +19,7 @@
 struct batch_run {
     struct exec_inner inner;
     struct session session;
-    struct ttl_history *ttls;
+    struct ttl_cache *ttls;
     struct buf reply;           /* of the latest command */
     struct resp_writer results; /* of the items */
 };
@@ -88,7 +88,7 @@ static struct slice change_counter(struct batch_run *run, const struct settle_it
     char digits[NUM_INT64_CHARS_MAX];
     struct slice deadline = {digits, num_format_int64(digits, item->deadline_ms)};
     if (gives_first_ttl(item))
-        ttl_history_note_expire(run->ttls, run->inner.outer, item->key, item->deadline_ms);
+        ttl_cache_note_expire(run->ttls, run->inner.outer, item->key, item->deadline_ms);
     bool expires = takes_deadline(item, read_deadline(run, item));
     struct slice error = item->amount.len ? add_amount(run, item) : SLICE("");
     if (expires && error.len == 0) RUN(run, CMD_PEXPIREAT, item->key, deadline);
@@ -131,7 +131,7 @@ static bool may_create(struct batch_run *run, struct settle_item *item, const st
 static bool run_item(struct batch_run *run, struct settle_item *item, bool applies) {
     struct slice error = SLICE("");
     const struct ttl_record *record =
-        item->kind < SETTLE_LIMIT ? ttl_history_borrow(run->ttls, run->inner.outer, item->key) : NULL;
+        item->kind < SETTLE_LIMIT ? ttl_cache_borrow(run->ttls, run->inner.outer, item->key) : NULL;
     bool has_ended = applies && record && !may_create(run, item, record);
     if (has_ended && record->stamp == 0) error = SLICE("ERR the key is gone, and its TTL is unknown");
     if (applies && !has_ended) error = record ? change_counter(run, item) : charge_limit(run, item);
@@ -150,7 +150,7 @@ static bool run_item(struct batch_run *run, struct settle_item *item, bool appli
     else
         resp_bulk_slice(&run->results, value.text);
     int64_t deadline_ms = read_deadline(run, item);
-    if (record) ttl_history_return(run->ttls, deadline_ms == NO_KEY ? record->is_permanent : deadline_ms < 0);
+    if (record) ttl_cache_return(run->ttls, deadline_ms == NO_KEY ? record->is_permanent : deadline_ms < 0);
     resp_int(&run->results, deadline_ms);
     return error.len != 0;
 }
@@ -182,7 +182,7 @@ static void run_batch(struct call *call, struct sender_mark *mark, bool applies,
         settle_parse_item(&item, call->argv + at);
         mark->rejected += run_item(&run, &item, applies);
     }
-    ttl_history_journal(&s->ttls);
+    ttl_cache_journal(&s->ttls);
     if (mark->number) senders_write(&s->senders, call->argv[1], mark);
     exec_inner_end(&run.inner);
 
@@ -193,7 +193,7 @@ static void run_batch(struct call *call, struct sender_mark *mark, bool applies,
     resp_int(call->reply, call->now_ms);
     resp_int(call->reply, is_full);
     resp_int(call->reply, s->senders.origin);
-    resp_int(call->reply, ttl_history_stamp(&s->ttls, call->now_ms));
+    resp_int(call->reply, ttl_cache_stamp(&s->ttls, call->now_ms));
     resp_writer_splice(call->reply, &run.results);
     if (hides_names) resp_int(call->reply, 1);
     resp_writer_deinit(&run.results);
@@ -232,8 +232,8 @@ static void bind_commands(void *self, struct exec *exec) {
     exec_bind(exec, bindings, self);
 }
 
-static void age_history(void *self, struct loop *loop) {
-    ttl_history_age(&((struct settlement *)self)->ttls);
+static void age_ttls(void *self, struct loop *loop) {
+    ttl_cache_age(&((struct settlement *)self)->ttls);
 }
 
-const struct module settlement_module = {.bind = bind_commands, .step[STAGE_SECOND] = age_history};
+const struct module settlement_module = {.bind = bind_commands, .step[STAGE_SECOND] = age_ttls};

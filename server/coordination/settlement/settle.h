@@ -4,14 +4,14 @@
 
 #include "common/base/log.h"
 #include "server/coordination/settlement/senders.h"
-#include "server/keyspace/request/ttl_history.h"
+#include "server/keyspace/request/ttl_cache.h"
 #include "server/module/module.h"
 
 struct settlement {
     struct exec *exec;
     const struct logger *log; /* borrowed */
     struct senders senders;
-    struct ttl_history ttls;
+    struct ttl_cache ttls;
 };
 
 extern const struct module settlement_module;

@@ -11,7 +11,7 @@ static void forget(struct texts *hashes, struct slice hash) {
     if (found) texts_remove(hashes, (size_t)(found - hashes->items));
 }
 
-static void remember(struct password_history *h, const struct texts *hashes) {
+static void remember(struct seen_passwords *h, const struct texts *hashes) {
     for (size_t i = 0; i < hashes->count; i++) {
         if (texts_find(&h->seen, text_slice(&hashes->items[i]))) continue;
         if (h->seen.count >= SEEN_MAX) texts_remove(&h->seen, 0);
@@ -26,7 +26,7 @@ static size_t count_common(const struct texts *some, const struct texts *others)
     return count;
 }
 
-static void parse(struct password_history *h, const char *text) {
+static void parse(struct seen_passwords *h, const char *text) {
     while (*text) {
         struct slice line = {text, strcspn(text, "\n")};
         text += line.len + (text[line.len] == '\n');
@@ -35,7 +35,7 @@ static void parse(struct password_history *h, const char *text) {
     }
 }
 
-void default_user_merge(struct password_history *h, struct buf *file, const struct acl_user *configured,
+void default_user_merge(struct seen_passwords *h, struct buf *file, const struct acl_user *configured,
                         struct acl_user *shared) {
     const struct texts *now = &configured->passwords;
     must(h->configured.count == 0 && h->seen.count == 0);
@@ -60,7 +60,7 @@ void default_user_merge(struct password_history *h, struct buf *file, const stru
     texts_copy(&h->configured, now);
 }
 
-void default_user_print(struct password_history *h, const struct acl_user *shared, struct buf *out) {
+void default_user_print(struct seen_passwords *h, const struct acl_user *shared, struct buf *out) {
     remember(h, &shared->passwords);
     buf_append_str(out, "# Hashes of the passwords that the user 'default' has had.\n");
     for (size_t i = 0; i < h->configured.count; i++)

@@ -17,15 +17,15 @@
 #include "common/acl/user.h"
 
 /* Hashes, as in struct acl_user. */
-struct password_history {
+struct seen_passwords {
     struct texts configured, seen;
 };
 
-/* Fills the zeroed history at the start, and changes the passwords of `shared` by the rules above. `file` is
+/* Fills the zeroed `h` at the start, and changes the passwords of `shared` by the rules above. `file` is
  * NULL if there is none. */
-void default_user_merge(struct password_history *h, struct buf *file, const struct acl_user *configured,
+void default_user_merge(struct seen_passwords *h, struct buf *file, const struct acl_user *configured,
                         struct acl_user *shared);
-/* Adds the user's passwords to the history, and appends the file's text. */
-void default_user_print(struct password_history *h, const struct acl_user *shared, struct buf *out);
+/* Adds the user's passwords to `h`, and appends the file's text. */
+void default_user_print(struct seen_passwords *h, const struct acl_user *shared, struct buf *out);
 
 #endif

@@ -35,7 +35,7 @@ struct shared {
     struct shared_value value;
     uint64_t deployment; /* the id of the deployment that the value belongs to; 0: none yet */
     struct shared_store store;
-    struct password_history passwords;
+    struct seen_passwords passwords;
     bool unwritten; /* the value has changed since the last write began */
     bool stopping;
 

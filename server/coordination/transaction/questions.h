@@ -35,8 +35,8 @@ static inline struct slice work_answer_reply(const struct work_answer *answer) {
 
 /* The latest iteration of SCAN in a run (work_scan.c). */
 struct work_scan {
-    uint64_t cursor;  /* that continues it; 0: none does */
-    uint64_t history; /* takes the place of the run's for the next page */
+    uint64_t cursor;      /* that continues it; 0: none does */
+    uint64_t writes_hash; /* takes the place of the run's for the next page */
     int db;
     struct buf pattern;
     struct map returned; /* its keys, */
@@ -69,7 +69,7 @@ struct work_rounds {
         size_t scans;
         size_t draws;         /* searches whose repetition gives another reply, such as RANDOMKEY */
         size_t open_searches; /* among the answers that it lacked */
-        uint64_t history;     /* a hash of its write commands, if the work searches */
+        uint64_t writes_hash; /* a hash of its write commands, if the work searches */
     } run;
 };
 

@@ -30,14 +30,14 @@ void work_scan_begin_page(struct work *w, const struct call *call, uint64_t curs
     map_init(&scan->returned, w->by_name.seed);
     buf_append_slice(&scan->pattern, pattern);
     scan->db = call->db->number;
-    scan->history = w->rounds->run.history;
+    scan->writes_hash = w->rounds->run.writes_hash;
 }
 
 void work_scan_end_page(struct work *w, struct slice keys, uint64_t cursor) {
     struct work_scan *scan = &w->rounds->scan;
     buf_append(&scan->pages, &keys, sizeof(keys));
     scan->cursor = cursor;
-    scan->history = hash_slice(&w->context->keyspace->secret, buf_slice(&w->rounds->identity));
+    scan->writes_hash = hash_slice(&w->context->keyspace->secret, buf_slice(&w->rounds->identity));
 }
 
 static bool was_returned(struct work_scan *scan, struct slice name) {

@@ -28,10 +28,10 @@ void work_search_note_command(struct work *w, const struct command_words *words)
     if (!w->searches || !(words->spec->flags & COMMAND_WRITE)) return;
     work_scan_note_write(w, words);
     buf_clear(&rounds->identity);
-    fields_put_number(&rounds->identity, rounds->run.history);
+    fields_put_number(&rounds->identity, rounds->run.writes_hash);
     fields_put_number(&rounds->identity, work_missed_keys(w));
     work_put_command(&rounds->identity, words);
-    rounds->run.history = hash_slice(&w->context->keyspace->secret, buf_slice(&rounds->identity));
+    rounds->run.writes_hash = hash_slice(&w->context->keyspace->secret, buf_slice(&rounds->identity));
 }
 
 const char *work_search_take_user(struct work_context *context, struct fields rest) {
@@ -56,7 +56,8 @@ struct slice work_search_at(struct work *w, size_t part, struct exec_inner *inne
     fields_put_number(&w->rounds->identity, seed_of(w));
     fields_put_number(&w->rounds->identity, part);
     bool is_page = call->spec->id == CMD_CLUSTERSCAN;
-    fields_put_number(&w->rounds->identity, is_page ? w->rounds->scan.history : w->rounds->run.history);
+    fields_put_number(&w->rounds->identity,
+                      is_page ? w->rounds->scan.writes_hash : w->rounds->run.writes_hash);
     struct work_answer *answer =
         work_answer_of(w, is_page || call->spec->id == CMD_KEYS ? &w->listed : &w->found);
     if (part != OWN_PART) {
@@ -183,7 +184,7 @@ static void scan(struct work *w, struct exec_inner *inner, struct call *call) {
 /* A search does not see the writes to missed keys. So a script that deletes what it finds, until it finds
  * nothing, can only get further in the next attempt. An answer without bytes counts the repetitions. */
 static bool repeats_in_vain(struct work *w, const struct call *call) {
-    if (!work_missed_keys(w) || w->rounds->run.history == 0) return false;
+    if (!work_missed_keys(w) || w->rounds->run.writes_hash == 0) return false;
     work_put_call(w, call, 0);
     struct work_answer *counter = work_answer_of(w, &w->rounds->answers);
     if (counter->asked_in != w->runs) counter->version = 0;

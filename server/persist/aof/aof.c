@@ -469,9 +469,9 @@ static int open_increment(struct aof *a, int64_t *size) {
     if (error >= 0 && *size)
         error = io_disk_sync(p->io, fd, true); /* what a killed process left is promised, too */
     if (error >= 0 && (changed || next.since_s != a->manifest.since_s)) error = aof_manifest_store(p, &next);
-    if (error >= 0 && !a->conf.disable_auto_gc && next.history_count) {
-        aof_history_delete(p, &next);
-        aof_manifest_forget_history(&next);
+    if (error >= 0 && !a->conf.disable_auto_gc && next.obsolete_count) {
+        aof_obsolete_delete(p, &next);
+        aof_manifest_forget_obsolete(&next);
         error = aof_manifest_store(p, &next);
     }
     if (error >= 0)
@@ -651,7 +651,7 @@ static bool may_turn_on(const struct aof *a) {
 static bool take_folder(struct aof *a, struct conf_error *err) {
     struct buf why = {0};
     if (a->state == AOF_OFF && !aof_follow_dir(a, err)) return false;
-    bool was_unused = may_turn_on(a) && !a->history;
+    bool was_unused = may_turn_on(a) && !a->deletion;
     bool is_locked = aof_lock(a, &why) || conf_fail(err, "%s", buf_cstr(&why));
     if (is_locked && was_unused) aof_meet_folder(a);
     buf_deinit(&why);
@@ -792,7 +792,7 @@ void aof_note_point(struct aof *a) {
 
 void aof_turn(struct aof *a) {
     if (unlikely(a->backup != NULL)) aof_backup_turn(a);
-    if (unlikely(a->gc_wanted)) aof_history_turn(a);
+    if (unlikely(a->gc_wanted)) aof_obsolete_turn(a);
     if (likely(a->state == AOF_OFF && !a->rewrite_wanted && !a->rewrite && !a->on_wanted)) return;
     if (waits_for_base(a)) journal_anew(&a->journal);
     /* Only here, between units: a transaction that turns it off is journaled whole. */
@@ -829,7 +829,7 @@ bool aof_stop(void *self) {
         log_notice(a->parts.log, "Calling fsync() on the AOF file.");
     }
     aof_turn(a);
-    return a->state != AOF_STOPPING && !a->rewrite && !a->history;
+    return a->state != AOF_STOPPING && !a->rewrite && !a->deletion;
 }
 
 /* What is only in memory would be lost: there is no first base yet, a sync failed, or the disk is full. */

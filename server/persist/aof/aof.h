@@ -22,7 +22,7 @@
 struct persist;
 struct aof_load;
 struct aof_rewrite;
-struct aof_history;
+struct aof_obsolete;
 struct aof_adoption;
 struct aof_backup;
 struct aof_preload;
@@ -111,9 +111,9 @@ struct aof {
     struct aof_preload *preload;   /* preload-file is being loaded or installed */
     struct aof_backup *backup;     /* from BACKUP START until it is cleaned up */
     struct aof_rewrite *rewrite;
-    struct aof_history *history;     /* files of history are being deleted */
+    struct aof_obsolete *deletion;   /* obsolete files are being deleted */
     const struct aof_keeper *keeper; /* borrowed; NULL: no earlier file is kept */
-    uint64_t deletions;              /* counts the jobs of `history` that have ended */
+    uint64_t deletions;              /* counts the jobs of `deletion` that have ended */
     struct journal journal;
     struct aof_watch watch;
     struct aof_gap gap;
@@ -137,7 +137,7 @@ struct aof {
     bool has_failed; /* the disk has refused what clients were promised, and has not recovered since */
     bool has_uplink; /* set by replication: the writes come from a primary that is still linked */
     bool walking;    /* the walk under way is the rewrite's */
-    bool gc_wanted;  /* history is to be deleted */
+    bool gc_wanted;  /* obsolete files are to be deleted */
     bool manifest_differs;    /* the keeper has changed it, and it is not stored yet */
     bool deletes_at_once;     /* the files that the keeper has released go even during a rewrite */
     bool on_wanted;           /* appendonly is yes, and waits for what was begun before to end */

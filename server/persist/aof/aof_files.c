@@ -222,9 +222,9 @@ int aof_file_copy(const struct aof_place *p, const char *path, const char *name)
     return error < 0 ? (int)error : 0;
 }
 
-void aof_history_delete(const struct aof_place *p, const struct aof_manifest *m) {
-    for (int i = 0; i < m->history_count; i++) {
-        char *path = aof_path(p->folder, m->history[i].name), *real = aof_real_path(p, m->history[i].name);
+void aof_obsolete_delete(const struct aof_place *p, const struct aof_manifest *m) {
+    for (int i = 0; i < m->obsolete_count; i++) {
+        char *path = aof_path(p->folder, m->obsolete[i].name), *real = aof_real_path(p, m->obsolete[i].name);
         if (strcmp(path, real) != 0) io_disk_unlink(p->io, real); /* the file moved with dir (aof_follow.c) */
         io_disk_unlink(p->io, path);
         mem_free(path);

@@ -52,8 +52,8 @@ int aof_file_copy(const struct aof_place *p, const char *path, const char *name)
 int aof_read_whole(const struct aof_place *p, const char *name, struct buf *out);
 /* Reads the manifest into an empty one, which stays so if there is none. NULL, or why it cannot be read. */
 const char *aof_manifest_load(const struct aof_place *p, struct aof_manifest *m);
-/* Removes the files of history; a name that is gone already is fine. */
-void aof_history_delete(const struct aof_place *p, const struct aof_manifest *m);
+/* Removes the obsolete files; a name that is gone already is fine. */
+void aof_obsolete_delete(const struct aof_place *p, const struct aof_manifest *m);
 /* Copies [from, size) of a file to another one beside it, synced, and cuts it off. */
 int aof_set_aside(const struct aof_place *p, const char *name, const char *aside, int64_t from, int64_t size);
 

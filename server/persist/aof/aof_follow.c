@@ -5,7 +5,7 @@
  *      /new/appendonlydir:  a manifest, and symlinks to the files in /old    complete from now on
  *      /old/appendonlydir:  a symlink to that manifest                       for a start with the old dir
  *
- *      the next rewrite:    new files in /new; the old files become history and are deleted with their links
+ *      the next rewrite:    new files in /new; the old files become obsolete and are deleted with their links
  *
  * Invariant: at every moment of the move, a restart with either dir finds all acknowledged writes. */
 #include "common/base/mem.h"
@@ -28,10 +28,10 @@ static const char *name_at(const struct aof_manifest *m, int i) {
     if (i == 0) return m->base.name;
     if (i <= m->incr_count) return m->incrs[i - 1].name;
     i -= 1 + m->incr_count;
-    return i < m->history_count ? m->history[i].name : m->kept[i - m->history_count].name;
+    return i < m->obsolete_count ? m->obsolete[i].name : m->kept[i - m->obsolete_count].name;
 }
 static int name_count(const struct aof_manifest *m) {
-    return 1 + m->incr_count + m->history_count + m->kept_count;
+    return 1 + m->incr_count + m->obsolete_count + m->kept_count;
 }
 
 /* Creates a symlink in `to` for each file of the manifest. */
@@ -95,9 +95,9 @@ static int prepare_destination(const struct aof *a, const struct aof_place *to) 
 }
 
 /* Moves the append-only file to `to`, and on success swaps *to with a->place. No rewrite or deletion of
- * history may be running, since both store the manifest. */
+ * obsolete files may be running, since both store the manifest. */
 static bool move(struct aof *a, struct aof_place *to, struct conf_error *err) {
-    must(!a->rewrite && !a->history);
+    must(!a->rewrite && !a->deletion);
     int error = prepare_destination(a, to);
     if (error == -EEXIST)
         return conf_fail(err, "%s holds another append only file: move it away, or choose another folder",
@@ -168,7 +168,7 @@ static bool move_while_off(struct aof *a, struct aof_place *to, struct conf_erro
 /* While this server held no lock, another one may have given out the names that its manifest has next. */
 static bool has_other_manifest(const struct aof *a) {
     struct aof_manifest there = {0};
-    if (a->state != AOF_OFF || a->lock.io || a->rewrite || a->history) return false;
+    if (a->state != AOF_OFF || a->lock.io || a->rewrite || a->deletion) return false;
     aof_manifest_load(&a->place, &there);
     bool is_other = there.base_seq > a->manifest.base_seq || there.incr_seq > a->manifest.incr_seq;
     aof_manifest_deinit(&there);
@@ -178,7 +178,7 @@ static bool has_other_manifest(const struct aof *a) {
 bool aof_follow_dir(struct aof *a, struct conf_error *err) {
     if (a->parts.io == NULL || (strcmp(*a->parts.dir, a->place.root) == 0 && !has_other_manifest(a)))
         return true;
-    bool busy = a->rewrite || a->history || (a->state != AOF_ON && a->state != AOF_OFF);
+    bool busy = a->rewrite || a->deletion || (a->state != AOF_ON && a->state != AOF_OFF);
     if (busy) aof_rewrite_abort(a, "dir changes");
     if (busy)
         return conf_fail(err,

@@ -87,9 +87,9 @@ void aof_is_lost(struct aof *a);
 /* At the end of a turn in the state AOF_ON, after the journal's. */
 void aof_gap_turn(struct aof *a);
 
-/* --- aof_history.c --- */
+/* --- aof_obsolete.c --- */
 /* At the end of a turn, while gc_wanted. */
-void aof_history_turn(struct aof *a);
+void aof_obsolete_turn(struct aof *a);
 
 /* --- aof_info.c --- */
 void aof_register_info(void *a, struct info_registry *registry);

@@ -22,12 +22,12 @@ static void list_free(struct aof_file *list, int count) {
 void aof_manifest_deinit(struct aof_manifest *m) {
     file_free(&m->base);
     list_free(m->incrs, m->incr_count);
-    list_free(m->history, m->history_count);
+    list_free(m->obsolete, m->obsolete_count);
     list_free(m->kept, m->kept_count);
     *m = (struct aof_manifest){0};
 }
 
-/* What became history last stands first. */
+/* What became obsolete last stands first. */
 static void list_add_first(struct aof_file **list, int *count, struct aof_file f) {
     *list = mem_realloc(*list, (size_t)(*count + 1) * sizeof(**list));
     memmove(*list + 1, *list, (size_t)*count * sizeof(**list));
@@ -57,8 +57,8 @@ void aof_manifest_copy(struct aof_manifest *to, const struct aof_manifest *from)
         list_add_copy(&to->incrs, &to->incr_count, from->incrs[i]);
     for (int i = 0; i < from->kept_count; i++)
         list_add_copy(&to->kept, &to->kept_count, from->kept[i]);
-    for (int i = 0; i < from->history_count; i++)
-        list_add(&to->history, &to->history_count, from->history[i].name, from->history[i].seq);
+    for (int i = 0; i < from->obsolete_count; i++)
+        list_add(&to->obsolete, &to->obsolete_count, from->obsolete[i].name, from->obsolete[i].seq);
 }
 
 /* --- reading --- */
@@ -72,7 +72,7 @@ static const char *take_file(struct aof_manifest *m, const char *name, int64_t s
         m->base = (struct aof_file){.name = mem_strdup(name), .seq = seq};
         m->base_seq = seq;
         return NULL;
-    case 'h': list_add(&m->history, &m->history_count, name, seq); return NULL;
+    case 'h': list_add(&m->obsolete, &m->obsolete_count, name, seq); return NULL;
     case 'i':
         if (seq <= m->incr_seq) return "Found a non-monotonic sequence number";
         list_add(&m->incrs, &m->incr_count, name, seq);
@@ -174,8 +174,8 @@ static void print_kept(struct buf *out, const struct aof_file *f) {
 
 void aof_manifest_print(const struct aof_manifest *m, struct buf *out) {
     if (m->base.name) print_file(out, &m->base, 'b');
-    for (int i = 0; i < m->history_count; i++)
-        print_file(out, &m->history[i], 'h');
+    for (int i = 0; i < m->obsolete_count; i++)
+        print_file(out, &m->obsolete[i], 'h');
     for (int i = 0; i < m->kept_count; i++)
         print_kept(out, &m->kept[i]);
     if (m->since_s) buf_printf(out, "file history-marker seq 1 type h live %lld\n", (long long)m->since_s);
@@ -191,9 +191,9 @@ static char *file_name(const char *prefix, int64_t seq, const char *kind) {
     return (char *)buf_cstr(&name); /* the buffer's memory: mem_free serves */
 }
 
-static bool is_history(const struct aof_manifest *m, const char *name) {
-    for (int i = 0; i < m->history_count; i++)
-        if (strcmp(m->history[i].name, name) == 0) return true;
+static bool is_obsolete(const struct aof_manifest *m, const char *name) {
+    for (int i = 0; i < m->obsolete_count; i++)
+        if (strcmp(m->obsolete[i].name, name) == 0) return true;
     return false;
 }
 
@@ -202,7 +202,7 @@ static bool is_taken(const struct aof_manifest *m, const char *name) {
         if (strcmp(m->incrs[i].name, name) == 0) return true;
     for (int i = 0; i < m->kept_count; i++)
         if (strcmp(m->kept[i].name, name) == 0) return true;
-    return is_history(m, name) || (m->base.name && strcmp(m->base.name, name) == 0);
+    return is_obsolete(m, name) || (m->base.name && strcmp(m->base.name, name) == 0);
 }
 
 /* History is going to be deleted, and a preloaded file may have any name. */
@@ -216,7 +216,7 @@ static char *new_name(const struct aof_manifest *m, const char *prefix, int64_t 
 }
 
 const char *aof_manifest_new_base(struct aof_manifest *m, const char *prefix, bool rdb) {
-    if (m->base.name) list_add_first(&m->history, &m->history_count, m->base);
+    if (m->base.name) list_add_first(&m->obsolete, &m->obsolete_count, m->base);
     m->base.name = new_name(m, prefix, &m->base_seq, rdb ? "base.rdb" : "base.aof");
     m->base.seq = m->base_seq;
     return m->base.name;
@@ -244,7 +244,7 @@ void aof_manifest_drop_files(struct aof_manifest *m, int keep) {
     int gone = m->incr_count - keep;
     if (m->incr_seq > m->aside_incr_seq) m->aside_incr_seq = m->incr_seq;
     file_free(&m->base);
-    aof_manifest_forget_history(m);
+    aof_manifest_forget_obsolete(m);
     for (int i = 0; i < gone; i++)
         file_free(&m->incrs[i]);
     if (keep) memmove(m->incrs, m->incrs + gone, (size_t)keep * sizeof(*m->incrs));
@@ -261,34 +261,34 @@ void aof_manifest_set_base(struct aof_manifest *m, const char *name, int64_t seq
 void aof_manifest_retire_incrs(struct aof_manifest *m, int keep) {
     int gone = m->incr_count - keep;
     for (int i = 0; i < gone; i++)
-        list_add_first(&m->history, &m->history_count, m->incrs[i]);
+        list_add_first(&m->obsolete, &m->obsolete_count, m->incrs[i]);
     if (keep) memmove(m->incrs, m->incrs + gone, (size_t)keep * sizeof(*m->incrs));
     m->incr_count = keep;
     if (keep == 0) m->incr_seq = 0; /* as after a start with such a manifest */
 }
 
 void aof_manifest_give_up_last(struct aof_manifest *m) {
-    list_add_first(&m->history, &m->history_count, m->incrs[--m->incr_count]);
+    list_add_first(&m->obsolete, &m->obsolete_count, m->incrs[--m->incr_count]);
 }
 
 void aof_manifest_give_up(struct aof_manifest *m, const struct aof_manifest *next) {
     const struct aof_file *incr = next->incr_count ? &next->incrs[next->incr_count - 1] : NULL;
     if (incr && next->incr_seq > m->incr_seq) {
-        list_add_first(&m->history, &m->history_count,
+        list_add_first(&m->obsolete, &m->obsolete_count,
                        (struct aof_file){.name = mem_strdup(incr->name), .seq = incr->seq});
         m->incr_seq = next->incr_seq;
     }
     if (next->base.name && next->base_seq > m->base_seq) {
-        list_add_first(&m->history, &m->history_count,
+        list_add_first(&m->obsolete, &m->obsolete_count,
                        (struct aof_file){.name = mem_strdup(next->base.name), .seq = next->base.seq});
         m->base_seq = next->base_seq;
     }
 }
 
-void aof_manifest_forget_history(struct aof_manifest *m) {
-    list_free(m->history, m->history_count);
-    m->history = NULL;
-    m->history_count = 0;
+void aof_manifest_forget_obsolete(struct aof_manifest *m) {
+    list_free(m->obsolete, m->obsolete_count);
+    m->obsolete = NULL;
+    m->obsolete_count = 0;
 }
 
 /* --- kept files --- */
@@ -333,7 +333,7 @@ void aof_manifest_release_kept(struct aof_manifest *m, int base) {
         former--;
     if (former >= 0) m->kept[former].until_s = aof_manifest_kept_end(m, former);
     for (int i = base; i < next; i++)
-        list_add_first(&m->history, &m->history_count, m->kept[i]);
+        list_add_first(&m->obsolete, &m->obsolete_count, m->kept[i]);
     memmove(m->kept + base, m->kept + next, (size_t)(m->kept_count - next) * sizeof(*m->kept));
     m->kept_count -= next - base;
 }

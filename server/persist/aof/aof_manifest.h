@@ -1,7 +1,7 @@
 /* The manifest of the append-only file: which files make it up, in what order. Redis 7's format.
  *
  *      file appendonly.aof.2.base.rdb seq 2 type b
- *      file appendonly.aof.1.incr.aof seq 1 type h        history: no longer needed, to be deleted
+ *      file appendonly.aof.1.incr.aof seq 1 type h        obsolete: no longer needed, to be deleted
  *      file appendonly.aof.2.incr.aof seq 2 type i
  *
  * The option `history` keeps earlier bases, each with its increments. They have the type h and further pairs,
@@ -29,9 +29,9 @@ struct aof_file {
 
 /* Zero-initialised is empty and valid. */
 struct aof_manifest {
-    struct aof_file base;                    /* name NULL: none */
-    struct aof_file *incrs, *history, *kept; /* the last: oldest first */
-    int incr_count, history_count, kept_count;
+    struct aof_file base;                     /* name NULL: none */
+    struct aof_file *incrs, *obsolete, *kept; /* the last: oldest first */
+    int incr_count, obsolete_count, kept_count;
     int64_t since_s;            /* as in struct aof_file, for `base`; 0: it serves no history */
     int64_t base_seq, incr_seq; /* the last that were given out */
     int64_t aside_incr_seq;     /* increments that are set aside may have any number up to this one */
@@ -50,7 +50,7 @@ bool aof_manifest_parse(struct aof_manifest *m, struct slice text, struct aof_ma
 void aof_manifest_print(const struct aof_manifest *m, struct buf *out);
 
 /* Files that come next; `prefix` is appendfilename. The name is the manifest's. A new base makes the old one
- * history. */
+ * obsolete. */
 const char *aof_manifest_new_base(struct aof_manifest *m, const char *prefix, bool rdb);
 const char *aof_manifest_new_incr(struct aof_manifest *m, const char *prefix);
 /* An existing increment; they are kept in the order of their numbers. */
@@ -60,14 +60,14 @@ void aof_manifest_add_incr(struct aof_manifest *m, const char *name, int64_t seq
 void aof_manifest_drop_files(struct aof_manifest *m, int keep);
 /* An existing file of another name becomes the base (upgrade from a single file). */
 void aof_manifest_set_base(struct aof_manifest *m, const char *name, int64_t seq);
-/* All increments but the last `keep` become history. */
+/* All increments but the last `keep` become obsolete. */
 void aof_manifest_retire_incrs(struct aof_manifest *m, int keep);
-/* `next` was made from this one, and may be on the disk all the same: files that it added are history here,
+/* `next` was made from this one, and may be on the disk all the same: files that it added are obsolete here,
  * so that their names are not given to others, and they go with the next manifest that is durable. */
 void aof_manifest_give_up(struct aof_manifest *m, const struct aof_manifest *next);
-/* The last increment is history: no manifest on the disk leads to it. */
+/* The last increment is obsolete: no manifest on the disk leads to it. */
 void aof_manifest_give_up_last(struct aof_manifest *m);
-void aof_manifest_forget_history(struct aof_manifest *m);
+void aof_manifest_forget_obsolete(struct aof_manifest *m);
 
 /* The base and all increments but the last `keep` become kept files. */
 void aof_manifest_keep(struct aof_manifest *m, int keep);

@@ -109,7 +109,7 @@ static const char *read_source(struct aof_preload *p, const char *option) {
     else
         aof_manifest_set_base(&p->manifest, p->source.manifest, 1);
     aof_manifest_release_all(&p->manifest);
-    aof_manifest_forget_history(&p->manifest);
+    aof_manifest_forget_obsolete(&p->manifest);
     if (reason || p->manifest.base.name == NULL)
         return reason || p->manifest.incr_count ? reason : "it names no file";
     char *base = aof_path(p->source.folder, p->manifest.base.name);

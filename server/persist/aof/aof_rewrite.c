@@ -5,7 +5,7 @@
  *      old increment ─► synced ─► a new increment, in the manifest behind the old one ─► groups go on ──┐
  *      walk ─► entries ──┬─► snapshot, or commands ─► temporary file, synced ───────────────────────────┤
  *         └► pre-images ─┘                                                                              ▼
- *                               manifest: new base, new increment; the rest is history, and deleted
+ *                               manifest: new base, new increment; the rest is obsolete, and deleted
  *
  * Begun anew (no file to go on with: appendonly was off, or a sync failed), there is no old increment, and
  * only the last manifest makes anything of it count: until then nothing is promised.
@@ -185,8 +185,8 @@ static void install_work(struct io_job *job) {
     mem_free(from);
     mem_free(to);
     if (w->error < 0 || w->aof->conf.disable_auto_gc) return;
-    aof_history_delete(p, &w->next);
-    aof_manifest_forget_history(&w->next);
+    aof_obsolete_delete(p, &w->next);
+    aof_manifest_forget_obsolete(&w->next);
     int error = aof_manifest_store(p, &w->next);
     if (error < 0)
         log_warning(w->aof->parts.log, "Error forgetting old append only files: %s", strerror(-error));
@@ -445,7 +445,7 @@ static void begin(struct aof *a) {
 
 static bool may_begin(struct aof *a) {
     if (a->parts.persist->data_dropped || a->parts.persist->wanted == PERSIST_SHUTDOWN) return false;
-    if (a->parts.keyspace->walk || a->history || io_now_us(a->parts.io) < a->rewrite_retry_us) return false;
+    if (a->parts.keyspace->walk || a->deletion || io_now_us(a->parts.io) < a->rewrite_retry_us) return false;
     if (a->parts.persist->awaits_checkpoint) return false;
     if (a->parts.persist->held & PERSIST_MERGE) return false; /* the data is half merged */
     if (a->state == AOF_OFF) return true;

@@ -80,9 +80,9 @@ bool aof_in_place(void *aof) {
     int64_t now_us = io_now_us(a->parts.io);
     if (!w->file.plain || !a->published) return true;
     if (!increment_is_intact(a)) return false;
-    /* A rewrite or the deletion of history stores manifests itself, so the one on disk may differ from
+    /* A rewrite or the deletion of obsolete files stores manifests itself, so the one on disk may differ from
      * ours. */
-    if (now_us - w->looked_us < SECOND_US || a->rewrite || a->history) return true;
+    if (now_us - w->looked_us < SECOND_US || a->rewrite || a->deletion) return true;
     w->looked_us = now_us;
     return !head_has_changed(a) && manifest_is_intact(a);
 }

@@ -117,7 +117,7 @@ static void begin_deleting(struct reclaim *r) {
     struct aof *a = r->aof;
     struct persist *p = a->parts.persist;
     bool appends = a->state == AOF_ON;
-    if (p->snapshot || a->history || a->journal.in_exec || a->state == AOF_STOPPING) return;
+    if (p->snapshot || a->deletion || a->journal.in_exec || a->state == AOF_STOPPING) return;
     if (appends && r->is_forced && !a->strange) {
         if (journal_busy(&a->journal)) return;
         give_up_append_only_file(r);

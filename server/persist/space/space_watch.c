@@ -176,7 +176,7 @@ static void warn_of_values(struct space_watch *w, const struct space_probe *p) {
  * would count twice. */
 static uint64_t find_kept_excess(const struct space_watch *w, const struct space_probe *p) {
     const struct aof *a = w->aof;
-    if (p->data.id == 0 || p->kept_bytes == 0 || a->history || a->deletions != p->deletions) return 0;
+    if (p->data.id == 0 || p->kept_bytes == 0 || a->deletion || a->deletions != p->deletions) return 0;
     struct space with_kept = w->found[0];
     with_kept.peak = bytes_sum(with_kept.peak, bytes_sum(p->kept_bytes, with_kept.values));
     return space_missing_for_files(&with_kept);

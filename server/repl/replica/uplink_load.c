@@ -118,7 +118,7 @@ bool uplink_protects_data(const struct uplink *u) {
 }
 
 /* A restart or a promotion gives the same history a new id. */
-static bool primary_continues_history(const struct uplink *u) {
+static bool primary_continues_stream(const struct uplink *u) {
     uint64_t shared_end = uplink_to_primary(u)->shared_end;
     return slice_is(slice_of(u->id), u->parts.stream->id) ||
            (shared_end && shared_end >= repl_stream_writes_end(u->parts.stream));
@@ -129,7 +129,7 @@ static bool primary_continues_history(const struct uplink *u) {
 static bool primary_lost_data(const struct uplink *u) {
     if (u->merge) return false; /* most keys are equal */
     return rdb_receiver_keys(u->transfer.receiver) == 0 && uplink_protects_data(u) &&
-           !primary_continues_history(u);
+           !primary_continues_stream(u);
 }
 
 static void reject_empty_primary(struct uplink *u) {

@@ -115,7 +115,7 @@ void __wrap_watermarks_raise(struct watermarks *w, uint16_t shard, const struct 
                              uint64_t sent_at);
 void __wrap_watermarks_raise(struct watermarks *w, uint16_t shard, const struct position *seen,
                              uint64_t sent_at) {
-    if (reads_planted != READS_PLANT_FORGETS_REPLICAS || seen->is_primary || seen->history == 0)
+    if (reads_planted != READS_PLANT_FORGETS_REPLICAS || seen->is_primary || seen->stream == 0)
         __real_watermarks_raise(w, shard, seen, sent_at);
 }
 

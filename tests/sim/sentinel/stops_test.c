@@ -22,7 +22,7 @@
 
 struct member {
     uint8_t epoch, writes; /* of its data; the writes of all members are prefixes of one sequence */
-    uint8_t history;
+    uint8_t past;
     bool is_down;
 };
 
@@ -44,7 +44,7 @@ static void id_of(unsigned number, char id[RECORD_ID_LEN + 1]) {
 }
 
 static bool follows(const struct world *w, const struct member *m) {
-    return !m->is_down && m->history == HISTORY_NONE && m->epoch == w->epoch;
+    return !m->is_down && m->past == PAST_NONE && m->epoch == w->epoch;
 }
 
 static void make_record(const struct world *w, struct record *r) {
@@ -67,8 +67,8 @@ static void report(const struct world *w, struct failover *f, const struct recor
     for (unsigned i = 0; i < MEMBERS; i++) {
         const struct member *m = &w->members[i];
         struct member_position data = {
-            .run = "run", .epoch = m->epoch, .offset = m->epoch + m->writes, .history = m->history};
-        data.completeness = m->history == HISTORY_FILES_LOST ? DATA_UNCERTAIN : DATA_COMPLETE;
+            .run = "run", .epoch = m->epoch, .offset = m->epoch + m->writes, .past = m->past};
+        data.completeness = m->past == PAST_FILES_LOST ? DATA_UNCERTAIN : DATA_COMPLETE;
         if (m->is_down) continue;
         failover_member_fenced(f, g->members[i].id, g->epoch + 1, 0, now_us);
         failover_member_detached(f, g->members[i].id, &data, now_us);
@@ -84,7 +84,7 @@ static unsigned elect(const struct world *w) {
         const struct member *m = &w->members[i];
         observed[i] =
             (struct observed_state){.guarded = true, .run = "run", .version = r.version, .priority = 100};
-        if (!m->is_down) observed[i].state = m->history ? MEMBER_FENCED : MEMBER_FOLLOWING;
+        if (!m->is_down) observed[i].state = m->past ? MEMBER_FENCED : MEMBER_FOLLOWING;
     }
     struct failover *f =
         failover_create(FAILOVER_UNPLANNED, &r, r.groups, observed, &(struct last_heartbeat){0}, NULL, 0, 1);
@@ -103,7 +103,7 @@ static void promote(struct world *w, unsigned i) {
     if (w->members[i].writes < w->writes) w->violation = 1;
     w->primary = (uint8_t)i;
     w->members[i].epoch = ++w->epoch;
-    w->members[i].history = HISTORY_NONE;
+    w->members[i].past = PAST_NONE;
     w->is_served = true;
     w->is_stop_recorded = false;
 }
@@ -111,7 +111,7 @@ static void promote(struct world *w, unsigned i) {
 static void fail_over(struct world *w) {
     const struct member *primary = &w->members[w->primary];
     unsigned chosen = elect(w);
-    bool is_due = !primary->is_down && primary->history == HISTORY_STOPPED;
+    bool is_due = !primary->is_down && primary->past == PAST_STOPPED;
     for (const struct member *m = w->members; m < w->members + MEMBERS; m++)
         is_due |= follows(w, m) && (w->has_crashed || m->writes == w->writes);
     if (chosen == MEMBERS && is_due) w->violation = 2;
@@ -124,12 +124,12 @@ static void stop(struct world *w, unsigned i, bool is_recorded) {
     struct member *m = &w->members[i];
     if (w->is_served && i == w->primary) {
         for (struct member *other = w->members; !is_recorded && other < w->members + MEMBERS; other++)
-            if (other != m && other->history == HISTORY_NONE) *other = *m;
+            if (other != m && other->past == PAST_NONE) *other = *m;
         w->is_served = false;
         w->is_stop_recorded = is_recorded;
     }
     m->is_down = true;
-    if (m->history == HISTORY_NONE) m->history = HISTORY_STOPPED;
+    if (m->past == PAST_NONE) m->past = PAST_STOPPED;
 }
 
 static bool is_possible(const struct world *w, enum event event, unsigned i) {
@@ -162,7 +162,7 @@ static void move(void *state, unsigned number) {
     case STOP: stop(w, i, false); break;
     case STOP_RECORDED: stop(w, i, true); break;
     case START: m->is_down = false; break;
-    case LOSE_FILES: *m = (struct member){.history = HISTORY_FILES_LOST, .is_down = true}; break;
+    case LOSE_FILES: *m = (struct member){.past = PAST_FILES_LOST, .is_down = true}; break;
     case CRASH:
         m->is_down = w->has_crashed = true;
         w->is_served = false;

@@ -78,7 +78,7 @@ static void files_come_and_go(void **state) {
     assert_string_equal(buf_cstr(&out),
                         "file a.aof.2.base.aof seq 2 type b\nfile a.aof.1.incr.aof seq 1 type h\n"
                         "file a.aof.1.base.rdb seq 1 type h\nfile a.aof.2.incr.aof seq 2 type i\n");
-    aof_manifest_forget_history(&m);
+    aof_manifest_forget_obsolete(&m);
     buf_clear(&out);
     aof_manifest_print(&m, &out);
     assert_string_equal(buf_cstr(&out),
@@ -97,7 +97,7 @@ static void names_of_history_are_not_given_again(void **state) {
     aof_manifest_retire_incrs(&m, 0);
     assert_string_equal(aof_manifest_new_incr(&m, "a.aof"), "a.aof.3.incr.aof");
     aof_manifest_retire_incrs(&m, 0);
-    aof_manifest_forget_history(&m);
+    aof_manifest_forget_obsolete(&m);
     assert_string_equal(aof_manifest_new_incr(&m, "a.aof"), "a.aof.1.incr.aof");
     aof_manifest_deinit(&m);
 }

@@ -1,6 +1,6 @@
-/* Reads and writes the record's line of applied files (see history.h). A digest covers what the file means,
- * so comments and spacing do not count. */
-#include "ctl/deployment/history.h"
+/* Reads and writes the record's line of applied files (see applied_files.h). A digest covers what the file
+ * means, so comments and spacing do not count. */
+#include "ctl/deployment/applied_files.h"
 #include "common/base/crc.h"
 #include "common/base/panic.h"
 #include "common/metrics/info_text.h"
@@ -95,7 +95,7 @@ static void read_options(struct slice list, struct texts *out) {
     texts_clear(&items);
 }
 
-static bool may_have_users(const struct history *h) {
+static bool may_have_users(const struct applied_files *h) {
     for (size_t i = 0; i < h->options.count; i++) {
         struct slice name = text_slice(&h->options.items[i]);
         if (h->options.items[i].tag == PROCESS_SERVER &&
@@ -106,8 +106,8 @@ static bool may_have_users(const struct history *h) {
     return false;
 }
 
-static void parse(struct history *h, struct slice rest) {
-    history_deinit(h);
+static void parse(struct applied_files *h, struct slice rest) {
+    applied_files_deinit(h);
     buf_append_slice(&h->text, rest);
     (void)buf_cstr(&h->text);
     while (rest.len) {
@@ -133,18 +133,18 @@ static void parse(struct history *h, struct slice rest) {
     if (may_have_users(h) && h->users.count == 0) texts_add(&h->users, UNKNOWN_USERS, 0);
 }
 
-void history_read(struct history *h, const struct record *r) {
+void applied_files_read(struct applied_files *h, const struct record *r) {
     parse(h, applied_text(r));
 }
 
-void history_recall(struct history *h, struct io *io, const char *folder) {
+void applied_files_recall(struct applied_files *h, struct io *io, const char *folder) {
     struct record seen = {0};
     access_recall_newest(io, folder, &seen);
-    history_read(h, &seen);
+    applied_files_read(h, &seen);
     record_deinit(&seen);
 }
 
-void history_deinit(struct history *h) {
+void applied_files_deinit(struct applied_files *h) {
     buf_deinit(&h->text);
     buf_deinit(&h->proxy_options);
     texts_clear(&h->files);
@@ -153,12 +153,12 @@ void history_deinit(struct history *h) {
     texts_clear(&h->revoked);
     texts_clear(&h->users);
     texts_clear(&h->options);
-    *h = (struct history){0};
+    *h = (struct applied_files){0};
 }
 
-static enum history_age age_in(const struct texts *list, const char *digest, enum history_age older) {
+static enum file_age age_in(const struct texts *list, const char *digest, enum file_age older) {
     const struct text *found = texts_find(list, slice_of(digest));
-    return found == NULL ? HISTORY_NEW : found == &list->items[list->count - 1] ? HISTORY_LATEST : older;
+    return found == NULL ? AGE_NEW : found == &list->items[list->count - 1] ? AGE_LATEST : older;
 }
 
 /* Of one line of the proxies' password file. */
@@ -172,38 +172,38 @@ static bool is_of_proxy(const struct deployment *d, const char *salt, const char
     return false;
 }
 
-static enum history_age age_of_passwords(const struct history *h, const struct deployment *d) {
-    if (h->salt[0] == '\0') return HISTORY_NEW;
+static enum file_age age_of_passwords(const struct applied_files *h, const struct deployment *d) {
+    if (h->salt[0] == '\0') return AGE_NEW;
     for (size_t i = 0; i < h->revoked.count; i++)
-        if (is_of_proxy(d, h->salt, h->revoked.items[i].bytes)) return HISTORY_OLDER_PASSWORDS;
-    return age_in(&h->passwords, passwords_digest(d, h->salt).text, HISTORY_OLDER_PASSWORDS);
+        if (is_of_proxy(d, h->salt, h->revoked.items[i].bytes)) return AGE_OLDER_PASSWORDS;
+    return age_in(&h->passwords, passwords_digest(d, h->salt).text, AGE_OLDER_PASSWORDS);
 }
 
-enum history_age history_age_of_file(const struct history *h, const struct deployment *d) {
-    enum history_age age = HISTORY_NEW;
-    for (enum paths paths = 0; h->salt[0] && paths <= PATHS_ABSOLUTE && age != HISTORY_LATEST; paths++) {
-        enum history_age its = age_in(&h->files, file_digest(d, paths, h->salt).text, HISTORY_OLDER_FILE);
-        if (its != HISTORY_NEW) age = its;
+enum file_age applied_files_age_of_file(const struct applied_files *h, const struct deployment *d) {
+    enum file_age age = AGE_NEW;
+    for (enum paths paths = 0; h->salt[0] && paths <= PATHS_ABSOLUTE && age != AGE_LATEST; paths++) {
+        enum file_age its = age_in(&h->files, file_digest(d, paths, h->salt).text, AGE_OLDER_FILE);
+        if (its != AGE_NEW) age = its;
     }
     return age;
 }
 
-enum history_age history_age_of(const struct history *h, const struct deployment *d) {
-    enum history_age file = history_age_of_file(h, d), passwords = age_of_passwords(h, d);
-    return file == HISTORY_OLDER_FILE || passwords == HISTORY_LATEST ? file : passwords;
+enum file_age applied_files_age_of(const struct applied_files *h, const struct deployment *d) {
+    enum file_age file = applied_files_age_of_file(h, d), passwords = age_of_passwords(h, d);
+    return file == AGE_OLDER_FILE || passwords == AGE_LATEST ? file : passwords;
 }
 
-bool history_is_older(const struct history *h, const struct deployment *d) {
-    enum history_age age = history_age_of(h, d);
-    return age == HISTORY_OLDER_FILE || age == HISTORY_OLDER_PASSWORDS;
+bool applied_files_is_older(const struct applied_files *h, const struct deployment *d) {
+    enum file_age age = applied_files_age_of(h, d);
+    return age == AGE_OLDER_FILE || age == AGE_OLDER_PASSWORDS;
 }
 
-bool history_has_later_passwords(const struct history *h, const struct deployment *d) {
-    return age_of_passwords(h, d) == HISTORY_OLDER_PASSWORDS;
+bool applied_files_has_later_passwords(const struct applied_files *h, const struct deployment *d) {
+    return age_of_passwords(h, d) == AGE_OLDER_PASSWORDS;
 }
 
-bool history_has_passwords(const struct history *h, const struct deployment *d) {
-    return age_of_passwords(h, d) == HISTORY_LATEST && !h->is_unfinished;
+bool applied_files_has_passwords(const struct applied_files *h, const struct deployment *d) {
+    return age_of_passwords(h, d) == AGE_LATEST && !h->is_unfinished;
 }
 
 /* A name may have any length, and commas. */
@@ -213,11 +213,11 @@ static struct digest user_checksum(struct slice name) {
     return sum;
 }
 
-bool history_has_user(const struct history *h, struct slice name) {
+bool applied_files_has_user(const struct applied_files *h, struct slice name) {
     return texts_find(&h->users, slice_of(user_checksum(name).text));
 }
 
-bool history_lacks_users(const struct history *h) {
+bool applied_files_lacks_users(const struct applied_files *h) {
     return texts_find(&h->users, UNKNOWN_USERS);
 }
 
@@ -258,7 +258,7 @@ static void add_options(struct texts *options, const struct deployment *d) {
         add_option(options, kind, "site");
 }
 
-static void add_users(struct history *h, const struct texts *names, bool drops_others) {
+static void add_users(struct applied_files *h, const struct texts *names, bool drops_others) {
     if (drops_others) texts_clear(&h->users);
     for (size_t i = 0; i < names->count && h->users.count <= USERS_MAX; i++) {
         struct digest sum = user_checksum(text_slice(&names->items[i]));
@@ -269,7 +269,7 @@ static void add_users(struct history *h, const struct texts *names, bool drops_o
 }
 
 /* Release 0.3.0 has noted no accepted password, so the machine's former ones stand in. */
-static void add_passwords(struct history *h, const struct deployment *d, bool revokes_others) {
+static void add_passwords(struct applied_files *h, const struct deployment *d, bool revokes_others) {
     const struct texts *former = &d->former_passwords[PROCESS_PROXY];
     make_latest(&h->passwords, passwords_digest(d, h->salt).text);
     for (size_t i = h->accepted.count ? 0 : former->count; i-- > 0;)
@@ -282,7 +282,7 @@ static void add_passwords(struct history *h, const struct deployment *d, bool re
         make_latest(&h->accepted, proxy_digest(d, h->salt, i).text);
 }
 
-static void set_proxy_options(struct history *h, const struct deployment *d) {
+static void set_proxy_options(struct applied_files *h, const struct deployment *d) {
     struct buf lines = {0};
     render_shared_proxy_options(d, &lines);
     buf_clear(&h->proxy_options);
@@ -291,7 +291,7 @@ static void set_proxy_options(struct history *h, const struct deployment *d) {
 }
 
 /* Takes `h`, whose text is the one to replace. */
-static enum history_result store(struct ctl *c, struct history *h) {
+static enum store_result store(struct ctl *c, struct applied_files *h) {
     struct buf text = {0};
     buf_printf(&text, "salt %s", h->salt);
     print_list("files", &h->files, &text);
@@ -317,16 +317,17 @@ static enum history_result store(struct ctl *c, struct history *h) {
     const struct buf *reply =
         ctl_command(&c->link, "SENTINEL", "APPLIED", buf_cstr(&h->text), buf_cstr(&text), NULL);
     buf_deinit(&text);
-    history_deinit(h);
-    return ctl_is_ok(&c->link, reply)                      ? HISTORY_STORED
-           : ctl_is_error(reply, ERROR_UNKNOWN_SUBCOMMAND) ? HISTORY_UNSUPPORTED
-           : ctl_is_error(reply, ERROR_HISTORY_CHANGED)    ? HISTORY_CHANGED
-                                                           : HISTORY_FAILED;
+    applied_files_deinit(h);
+    return ctl_is_ok(&c->link, reply)                      ? STORE_DONE
+           : ctl_is_error(reply, ERROR_UNKNOWN_SUBCOMMAND) ? STORE_UNSUPPORTED
+           : ctl_is_error(reply, ERROR_HISTORY_CHANGED)    ? STORE_CHANGED
+                                                           : STORE_FAILED;
 }
 
-enum history_result history_store(struct ctl *c, const struct history *h, const struct deployment *d,
-                                  const struct texts *users, bool is_applied) {
-    struct history next = {0};
+enum store_result applied_files_store(struct ctl *c, const struct applied_files *h,
+                                      const struct deployment *d, const struct texts *users,
+                                      bool is_applied) {
+    struct applied_files next = {0};
     unsigned long long bits;
     parse(&next, buf_slice(&h->text));
     must(RAND_bytes((unsigned char *)&bits, sizeof(bits)) == 1);
@@ -345,18 +346,18 @@ enum history_result history_store(struct ctl *c, const struct history *h, const 
     return store(c, &next);
 }
 
-enum history_result history_store_passwords(struct ctl *c, const struct history *h,
-                                            const struct deployment *d) {
-    struct history next = {0};
+enum store_result applied_files_store_passwords(struct ctl *c, const struct applied_files *h,
+                                                const struct deployment *d) {
+    struct applied_files next = {0};
     must(h->salt[0]);
     parse(&next, buf_slice(&h->text));
     add_passwords(&next, d, true);
     return store(c, &next);
 }
 
-enum history_result history_store_users(struct ctl *c, const struct history *h, const struct texts *users,
-                                        bool is_applied) {
-    struct history next = {0};
+enum store_result applied_files_store_users(struct ctl *c, const struct applied_files *h,
+                                            const struct texts *users, bool is_applied) {
+    struct applied_files next = {0};
     must(h->salt[0]);
     parse(&next, buf_slice(&h->text));
     if (users) add_users(&next, users, is_applied);
@@ -364,6 +365,6 @@ enum history_result history_store_users(struct ctl *c, const struct history *h, 
     for (size_t i = 0; i < next.users.count; i++)
         differs |= !texts_find(&h->users, text_slice(&next.users.items[i]));
     if (differs) return store(c, &next);
-    history_deinit(&next);
-    return HISTORY_STORED;
+    applied_files_deinit(&next);
+    return STORE_DONE;
 }

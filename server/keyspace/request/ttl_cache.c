@@ -1,6 +1,6 @@
 /* A record's id and the server's secret select a set of records, which has the most recently used first. An
  * item is a sequence of struct stored_record, of which a later one replaces an earlier one. */
-#include "server/keyspace/request/ttl_history.h"
+#include "server/keyspace/request/ttl_cache.h"
 #include "common/base/mem.h"
 #include "common/counters/settlement.h"
 #include "server/keyspace/database.h"
@@ -28,7 +28,7 @@ static uint64_t id_of(const struct call *call, struct slice key) {
     return XXH3_64bits(key.ptr, key.len) + (uint64_t)call->db->number;
 }
 
-static struct ttl_record *set_of(const struct ttl_history *h, uint64_t id) {
+static struct ttl_record *set_of(const struct ttl_cache *h, uint64_t id) {
     return h->records + hash_bytes(&h->keyspace->secret, &id, sizeof(id)) % SETS * WAYS;
 }
 
@@ -40,11 +40,11 @@ static struct ttl_record *find_or_oldest(struct ttl_record *set, uint64_t id) {
 }
 
 /* A proxy gives an increment up before this. */
-static bool is_outdated(const struct ttl_history *h, uint16_t day) {
+static bool is_outdated(const struct ttl_cache *h, uint16_t day) {
     return h->keyspace->now_ms - (int64_t)(day + 1) * SETTLE_DAY_MS > SETTLE_REMEMBER_MS;
 }
 
-static struct ttl_record *use(struct ttl_history *h, uint64_t id, uint16_t day) {
+static struct ttl_record *use(struct ttl_cache *h, uint64_t id, uint16_t day) {
     must(h->in_use == NULL);
     if (h->records == NULL) h->records = mem_zalloc(sizeof(*h->records) * SETS * WAYS);
     h->keyspace->ttls = h;
@@ -61,14 +61,14 @@ static bool is_blank(const struct ttl_record *record) {
     return !record->is_permanent && record->stamp == 0;
 }
 
-void ttl_history_deinit(struct ttl_history *h) {
+void ttl_cache_deinit(struct ttl_cache *h) {
     mem_free(h->records);
     h->records = NULL;
     buf_deinit(&h->changes);
 }
 
-void ttl_history_age(struct ttl_history *h) {
-    if (h->records && is_outdated(h, h->latest_day)) ttl_history_deinit(h);
+void ttl_cache_age(struct ttl_cache *h) {
+    if (h->records && is_outdated(h, h->latest_day)) ttl_cache_deinit(h);
 }
 
 /* --- items --- */
@@ -78,8 +78,8 @@ static void put_record(struct buf *item, const struct ttl_record *r) {
     buf_append(item, &stored, sizeof(stored));
 }
 
-void ttl_history_each(const struct ttl_history *h, const struct slot_set *slots, state_visitor *visit,
-                      void *arg) {
+void ttl_cache_each(const struct ttl_cache *h, const struct slot_set *slots, state_visitor *visit,
+                    void *arg) {
     struct buf item = {0};
     for (size_t i = h->records ? SETS * WAYS : 0; i-- > 0;) {
         const struct ttl_record *record = &h->records[i];
@@ -87,18 +87,18 @@ void ttl_history_each(const struct ttl_history *h, const struct slot_set *slots,
             (slots == NULL || slot_set_has(slots, record->slot)))
             put_record(&item, record);
         if (item.len < (i ? CHUNK_BYTES : 1)) continue;
-        visit(arg, &ttl_history_state, buf_slice(&item));
+        visit(arg, &ttl_cache_state, buf_slice(&item));
         buf_clear(&item);
     }
     buf_deinit(&item);
 }
 
 static void each(void *owner, state_visitor *visit, void *arg) {
-    ttl_history_each(owner, NULL, visit, arg);
+    ttl_cache_each(owner, NULL, visit, arg);
 }
 
 static void load(void *owner, struct slice item) {
-    struct ttl_history *h = owner;
+    struct ttl_cache *h = owner;
     struct stored_record s;
     if (item.len % sizeof(s)) return;
     for (size_t at = 0; at < item.len; at += sizeof(s)) {
@@ -112,36 +112,35 @@ static void load(void *owner, struct slice item) {
 
 static void replay(void *owner, struct slice item, bool from_primary) {
     load(owner, item);
-    state_journal(((struct ttl_history *)owner)->keyspace, &ttl_history_state, item);
+    state_journal(((struct ttl_cache *)owner)->keyspace, &ttl_cache_state, item);
 }
 
 static void clear(void *owner) {
-    ttl_history_deinit(owner);
+    ttl_cache_deinit(owner);
 }
 
-const struct state_kind ttl_history_state = {
+const struct state_kind ttl_cache_state = {
     .name = "torc-ttls", .each = each, .load = load, .clear = clear, .replay = replay};
 
 /* --- changes --- */
 
-static void add_change(struct ttl_history *h, struct ttl_record *record) {
+static void add_change(struct ttl_cache *h, struct ttl_record *record) {
     record->is_changed = false;
     record->serial = ++h->serial;
     put_record(&h->changes, record);
 }
 
-void ttl_history_journal(struct ttl_history *h) {
-    if (h->changes.len) state_journal(h->keyspace, &ttl_history_state, buf_slice(&h->changes));
+void ttl_cache_journal(struct ttl_cache *h) {
+    if (h->changes.len) state_journal(h->keyspace, &ttl_cache_state, buf_slice(&h->changes));
     buf_clear(&h->changes);
 }
 
-int64_t ttl_history_stamp(struct ttl_history *h, int64_t now_ms) {
+int64_t ttl_cache_stamp(struct ttl_cache *h, int64_t now_ms) {
     if (h->stamp < now_ms * STAMPS_PER_MS) h->stamp = now_ms * STAMPS_PER_MS;
     return ++h->stamp;
 }
 
-const struct ttl_record *ttl_history_borrow(struct ttl_history *h, const struct call *call,
-                                            struct slice key) {
+const struct ttl_record *ttl_cache_borrow(struct ttl_cache *h, const struct call *call, struct slice key) {
     uint16_t day = (uint16_t)(call->now_ms / SETTLE_DAY_MS);
     struct ttl_record *record = use(h, id_of(call, key), day);
     uint16_t slot = pins_slot(&h->keyspace->pins, call->db->number, key);
@@ -153,7 +152,7 @@ const struct ttl_record *ttl_history_borrow(struct ttl_history *h, const struct 
     return record;
 }
 
-void ttl_history_return(struct ttl_history *h, bool is_permanent) {
+void ttl_cache_return(struct ttl_cache *h, bool is_permanent) {
     struct ttl_record *record = h->in_use;
     h->in_use = NULL;
     record->is_changed |= record->is_permanent != is_permanent;
@@ -163,8 +162,8 @@ void ttl_history_return(struct ttl_history *h, bool is_permanent) {
 
 /* A replayed EXPIRE counts only if no message has announced it. That is so in a transaction across shards,
  * whose journal takes only writes of keys, and with a primary of an older release. */
-void ttl_history_note_expire(struct ttl_history *h, const struct call *call, struct slice key,
-                             int64_t deadline_ms) {
+void ttl_cache_note_expire(struct ttl_cache *h, const struct call *call, struct slice key,
+                           int64_t deadline_ms) {
     if (h->records == NULL) return;
     uint64_t id = id_of(call, key);
     struct ttl_record *record = find_or_oldest(set_of(h, id), id);
@@ -173,9 +172,9 @@ void ttl_history_note_expire(struct ttl_history *h, const struct call *call, str
         return;
     record->is_permanent = false;
     record->is_changed = true;
-    record->stamp = ttl_history_stamp(h, call->now_ms);
+    record->stamp = ttl_cache_stamp(h, call->now_ms);
     record->deadline_ms = deadline_ms;
     if (h->in_use || is_replayed || h->keyspace->borrowed) return;
     add_change(h, record);
-    ttl_history_journal(h);
+    ttl_cache_journal(h);
 }

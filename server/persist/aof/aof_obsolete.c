@@ -6,7 +6,7 @@
 #include "common/base/mem.h"
 #include "server/persist/aof/aof_int.h"
 
-struct aof_history {
+struct aof_obsolete {
     struct io_job job;
     struct aof *aof;
     struct aof_manifest next;
@@ -15,17 +15,17 @@ struct aof_history {
 };
 
 static void work(struct io_job *job) {
-    struct aof_history *h = LIST_OWNER(job, struct aof_history, job);
-    aof_history_delete(&h->aof->place, &h->next);
-    h->must_store |= h->next.history_count > 0;
-    aof_manifest_forget_history(&h->next);
+    struct aof_obsolete *h = LIST_OWNER(job, struct aof_obsolete, job);
+    aof_obsolete_delete(&h->aof->place, &h->next);
+    h->must_store |= h->next.obsolete_count > 0;
+    aof_manifest_forget_obsolete(&h->next);
     if (h->may_store && h->must_store) h->error = aof_manifest_store(&h->aof->place, &h->next);
 }
 
 static void done(struct io_job *job) {
-    struct aof_history *h = LIST_OWNER(job, struct aof_history, job);
+    struct aof_obsolete *h = LIST_OWNER(job, struct aof_obsolete, job);
     struct aof *a = h->aof;
-    a->history = NULL;
+    a->deletion = NULL;
     a->deletions++;
     if (h->error < 0)
         log_warning(a->parts.log, "Error forgetting old append only files: %s", strerror(-h->error));
@@ -39,24 +39,24 @@ static void done(struct io_job *job) {
 }
 
 bool aof_manifest_may_change(const struct aof *a) {
-    return !a->history && !aof_rewrite_stores_manifest(a) && (a->state == AOF_ON || a->state == AOF_OFF);
+    return !a->deletion && !aof_rewrite_stores_manifest(a) && (a->state == AOF_ON || a->state == AOF_OFF);
 }
 
 void aof_manifest_changed(struct aof *a) {
     a->gc_wanted = a->manifest_differs = a->deletes_at_once = true;
 }
 
-void aof_history_turn(struct aof *a) {
+void aof_obsolete_turn(struct aof *a) {
     bool may_store = !a->rewrite && (a->state == AOF_OFF || (a->state == AOF_ON && a->published));
-    if (a->history || !(may_store || a->deletes_at_once)) return;
+    if (a->deletion || !(may_store || a->deletes_at_once)) return;
     a->gc_wanted = !may_store;
     a->deletes_at_once = false;
     struct buf why = {0};
-    bool has_work = a->manifest.history_count || a->manifest_differs;
+    bool has_work = a->manifest.obsolete_count || a->manifest_differs;
     bool ours = has_work && aof_lock(a, &why);
     buf_deinit(&why);
     if (!ours) return;
-    struct aof_history *h = a->history = mem_zalloc(sizeof(*h));
+    struct aof_obsolete *h = a->deletion = mem_zalloc(sizeof(*h));
     h->aof = a;
     h->may_store = may_store;
     h->must_store = a->manifest_differs;
