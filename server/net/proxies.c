@@ -76,11 +76,14 @@ static void hear(struct proxy *p) {
     log_notice(p->net->log, "The proxy at %s answers again", address_of(p, address));
 }
 
-static void close_all(struct proxy *p) {
-    char address[IO_ADDR_TEXT_MAX];
-    log_warning(p->net->log, "Closing the connections of the proxy at %s, which was silent for proxy-timeout",
-                address_of(p, address));
-    MEMBER_EACH(m, p) client_close_soon(m->client, NULL);
+/* The proxy may have given these connections up unnoticed, and each would take an element once it is heard
+ * again. A proxy that still wants them repeats their commands, so no client notices. */
+static void close_blocked(struct proxy *p) {
+    MEMBER_EACH(m, p) {
+        const struct session *s = &m->client->session;
+        if (s->flags & SESSION_NUMBERED && s->wait && s->wait->kind == WAIT_FOR_KEY)
+            client_close_soon(m->client, "Closing a blocked connection of a silent proxy");
+    }
 }
 
 /* --- the question --- */
@@ -102,7 +105,7 @@ static bool waits_for_server(const struct client *c) {
 static void look(struct io_timer *timer) {
     struct proxy *p = LIST_OWNER(timer, struct proxy, timer);
     if (p->is_silent) {
-        close_all(p);
+        close_blocked(p);
         return;
     }
     bool is_watched = false, is_excused = false;
@@ -154,16 +157,7 @@ void proxies_note_ping(struct client *c) {
     if (m->has_health_checks && !p->is_silent) hear(p);
 }
 
-/* A new connection from a silent address may be that of a restarted machine, which has forgotten the old
- * ones. A proxy that lives repeats these commands. */
-static void close_blocked(struct proxy *p) {
-    MEMBER_EACH(m, p) {
-        const struct session *s = &m->client->session;
-        if (s->flags & SESSION_NUMBERED && s->wait && s->wait->kind == WAIT_FOR_KEY)
-            client_close_soon(m->client, "Closing a blocked connection of a silent proxy");
-    }
-}
-
+/* A new connection from a silent address may be that of a restarted machine. */
 void proxies_join(struct client *c, struct slice id) {
     struct client_identity *m = client_identity_of(c);
     if (m->proxy || id.len > ID_BYTES_MAX) return;

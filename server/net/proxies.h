@@ -1,12 +1,13 @@
 /* How a server notices a proxy that has gone silent. A machine without power closes no connection, so each of
  * its blocked pops would take one more element.
  *
- *      health check ─ 1.5 s ─► overdue ─ 0.25 s ─► asked ─ 0.75 s ─► silent ─ proxy-timeout ─► closed
+ *      health check ─ 1.5 s ─► overdue ─ 0.25 s ─► asked ─ 0.75 s ─► silent
  *           ▲                     │                  │                 │
  *           └─────────────────────┴──────────────────┴─────────────────┘ input on any of its connections
  *
  * The connections of a silent proxy have SESSION_SILENT. Their blocked writes keep their places but are
- * passed over. Their subscriptions get all messages but are not counted.
+ * passed over. Their subscriptions get all messages but are not counted. After `proxy-timeout` the blocked
+ * connections are closed. The others have state that a paused proxy's clients would lose, so TCP ends them.
  *
  * Each connection names its proxy with VERB_PROXY. Release 0.6.0 lacks that verb, so its proxies at one
  * address count as one. A proxy is watched from its first health check on, which is a PING on a shared

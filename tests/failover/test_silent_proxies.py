@@ -149,17 +149,20 @@ def test_requests_that_arrive_during_a_stall_run_once_and_without_an_error(sandb
     assert far.run("GET", "n") == "22"
 
 
-def test_after_proxy_timeout_its_connections_are_closed(sandbox, program):
+def test_proxy_timeout_closes_only_what_no_client_notices(sandbox, program):
     deployment, primary, far = start(sandbox, program, server_options=("--proxy-timeout", 1))
-    worker, watcher, listener = block(primary, far, "BLPOP", "jobs", 0), far.connect(), far.connect()
+    worker, reader = block(primary, far, "BLPOP", "jobs", 0), block(primary, far, "XREAD", "BLOCK", 0, "STREAMS", "stream", "$")
+    watcher, listener = far.connect(), far.connect()
     watcher.run("WATCH", "key")
     listener.run("SUBSCRIBE", "news")
     with far.paused():
-        wait_until(lambda: "silent for proxy-timeout" in primary.log() and silent_proxies(primary) == 0, "the server has given up")
-        state = primary.info("clients")
-        assert (state["blocked_clients"], state["watching_clients"]) == (0, 0)
-        assert deployment.proxy.run("RPUSH", "jobs", "job") == 1
-    assert worker.read() == [b"jobs", b"job"]
+        wait_until(lambda: primary.info("clients")["blocked_clients"] == 0, "the server has closed the blocked connections")
+        for words in ("RPUSH", "jobs", "job"), ("XADD", "stream", "*", "job", 1), ("PUBLISH", "news", "meanwhile"):
+            deployment.proxy.run(*words)
+        assert silent_proxies(primary) == 1
+    assert worker.read() == [b"jobs", b"job"] and "job" in str(reader.read())
+    assert listener.read()[-1] == b"meanwhile"
+    assert replies(watcher, [("MULTI",), ("INCR", "key"), ("EXEC",)])[-1] == [1]
 
 
 @pytest.mark.parametrize("how", ["rests", "pauses", "stalls", "stops its health checks", "checks rarely"])
