@@ -33,7 +33,7 @@ struct slice history_spell_cause(const char *name, enum history_cause cause, cha
 }
 
 enum history_cause history_cause_of(struct slice name) {
-    unsigned small = 0; /* a bit for each such letter */
+    unsigned small = 0; /* bit i is set if letter i is lowercase */
     for (size_t i = 0; i < name.len && i < HISTORY_NAME_MAX; i++)
         small |= (unsigned)(name.ptr[i] >= 'a' && name.ptr[i] <= 'z') << i;
     return small == 1 ? HISTORY_BY_EXPIRY : small == 2 ? HISTORY_BY_EVICTION : HISTORY_BY_CLIENT;

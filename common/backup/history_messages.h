@@ -13,23 +13,24 @@ bool history_take_moment(struct slice *text, char separator, int64_t *moment);
 
 /* "<at> <floor> <wall>[ 1]", in seconds since 1970. Older releases ignore the last word. */
 struct history_stamp {
-    int64_t at_s;      /* of the records that follow. They belong to every later moment */
+    int64_t at_s;      /* the stamp of the next records, which belong to every later moment */
     int64_t floor_s;   /* no later record has a stamp below this */
     int64_t wall_s;    /* by the writer's own clock */
-    bool tells_causes; /* the records that follow have their history_cause */
+    bool tells_causes; /* the next deletions are spelled with their history_cause */
 };
 void history_stamp_print(const struct history_stamp *stamp, struct buf *out);
 bool history_stamp_parse(struct history_stamp *stamp, struct slice text);
 
-/* Why a key or a field was deleted. Servers ignore the case of a command's name, so its spelling tells that
- * at no cost: only the first letter is small for expiry, as in dEL, and only the second one for eviction. */
+/* Why a key or a field was deleted. Servers ignore the case of a command's name, so the spelling can carry
+ * the cause at no cost: for expiry only the first letter is lowercase (dEL), for eviction only the second. */
 enum history_cause { HISTORY_BY_CLIENT, HISTORY_BY_EXPIRY, HISTORY_BY_EVICTION };
 #define HISTORY_NAME_MAX 16
 /* `name` is in capitals. The result lies in `out`. */
 struct slice history_spell_cause(const char *name, enum history_cause cause, char out[HISTORY_NAME_MAX]);
 enum history_cause history_cause_of(struct slice name);
 
-/* Which keys of a shard count. The three parts are separated by line feeds. */
+/* The slots and pins that decide which keys belong to a shard. In the text, line feeds separate the three
+ * parts. */
 struct history_layout {
     struct slot_set slots;
     struct slice pins;

@@ -5,14 +5,15 @@
 #include "common/record/record.h"
 #include <sys/param.h>
 
-#define START_S 2 /* the first whole second of a history comes so late at most */
+#define START_S 2 /* the longest delay until a history's first whole second */
 
 void history_member_moments(struct slice primary, struct slice info, struct moments *out) {
     if (slice_eq(info_text_field(info, "history_timeline"), info_text_field(primary, "history_timeline")))
         moments_parse(out, info_text_field(info, "history_moments"));
 }
 
-/* Before a shard got its slots, another one had them. If that one is gone, so is their history. */
+/* A shard's slots belonged to another group before. If that group is gone, so is the slots' earlier
+ * history. */
 static void remove_lost_sources(struct moments *m, struct slice sources, const struct record *record) {
     struct slice group;
     for (int64_t stamp_s; history_sources_next(&sources, &stamp_s, &group);)

@@ -17,7 +17,7 @@ struct record;
 /* Adds the moments of the member with `info`, unless it may have writes that the shard has dropped. */
 void history_member_moments(struct slice primary, struct slice info, struct moments *out);
 
-/* Zero-initialised, it has no shard yet. */
+/* A zero-initialised struct has no shards. */
 struct history_reach {
     struct moments moments;
     unsigned shards;
@@ -35,7 +35,7 @@ void history_reach_report(struct history_reach *r, const char *subject, const ch
                           struct findings *out);
 /* Reports a damaged file of one server. `subject` is its address, or a phrase. */
 void history_report_damage(struct slice info, const char *subject, const char *group, struct findings *out);
-/* All of that for a server without sentinels. */
+/* Reports the reach of the history, and damaged files, for a server without sentinels. */
 void history_reach_of_server(struct slice info, struct findings *out);
 
 #endif

@@ -15,7 +15,7 @@ void moments_deinit(struct moments *m) {
     *m = (struct moments){0};
 }
 
-/* The ranges come in ascending order. */
+/* The caller appends ranges in ascending order. */
 static void append(struct moments *m, int64_t first, int64_t last) {
     if (first > last) return;
     if (m->count && m->ranges[m->count - 1].last + 1 == first) {

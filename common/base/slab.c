@@ -28,7 +28,7 @@
 #define TIGHT_CLASSES        (SLAB_TIGHT_MAX / 8) /* those that only tight objects use */
 #define COLLECT_SLABS        16                   /* before a new slab is made */
 #define GROUP_CLASSES        8
-#define PADDING_SLABS        2 /* a class that is alone in its group loses at most so many to padding */
+#define PADDING_SLABS        2 /* the most slabs that a class wastes on padding in its host's slabs */
 #define SHARED_POOL_ID       1
 
 /* --- size classes --- */

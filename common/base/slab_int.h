@@ -83,7 +83,7 @@ struct slab_class {
     size_t used, capacity;           /* objects, in all its slabs */
     uint32_t size;                   /* of an object */
     uint8_t units_short, units_long; /* of slabs that waste little at their tail, and very little */
-    uint16_t host_used_max;          /* it gets its first slab when its host (slab.c) has so many objects */
+    uint16_t host_used_max; /* the class gets its own slabs once its host (slab.c) has this many objects */
     struct link partial;
     size_t excess; /* while planning: free places that may still be given up */
 };

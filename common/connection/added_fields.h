@@ -6,8 +6,8 @@
 #include "common/base/buf.h"
 #include "common/protocol/libraries.h"
 
-/* A set of fields is written as the quirks of misreading them, which are the lowest bits of enum
- * library_quirk. */
+/* A set of added fields is a bit mask. Each field's bit is the quirk of misreading it, and these quirks are
+ * the lowest bits of enum library_quirk. */
 #define ADDED_FIELD_BITS 3
 #define ADDED_FIELDS     ((1u << ADDED_FIELD_BITS) - 1)
 

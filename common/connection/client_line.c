@@ -30,7 +30,7 @@ static bool is_newer(struct slice field, int version) {
     return false;
 }
 
-/* The line begins at `start`, and ends with the buffer. */
+/* The client's line is the part of the buffer from `start` on. */
 static void remove_newer_fields(struct buf *line, size_t start, int version) {
     if (version >= added[ADDED_COUNT - 1].since || line->len == start) return;
     struct slice rest = {line->ptr + start, line->len - start};

@@ -26,7 +26,7 @@ struct client_line {
     size_t buffer_capacity, buffer_bytes; /* of the replies that are still being written */
     size_t output_bytes, output_chunks, output_memory;
     size_t lent_bytes;   /* output that is sent from values, without a copy */
-    size_t orphan_bytes; /* the part of it whose keys no longer have these values */
+    size_t orphan_bytes; /* the part of lent_bytes whose keys no longer have these values */
     size_t memory;
     bool is_sending;
     uint64_t commands;

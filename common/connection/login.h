@@ -10,8 +10,8 @@
     "<user> <pass> option can be used to authenticate the client and select the RESP protocol version at "   \
     "the same time"
 
-/* A client that has not logged in is neither read nor served while so many bytes of its replies are unsent.
- * It is closed once its connection has taken none of them for that long. */
+/* A client that has not logged in is neither read nor served while LOGIN_UNSENT_MAX bytes of its replies are
+ * unsent. It is closed once its connection has taken none of those bytes for LOGIN_STALL_US. */
 #define LOGIN_UNSENT_MAX ((size_t)64 << 10)
 #define LOGIN_STALL_US   1000000
 

@@ -3,9 +3,10 @@
 #ifndef TORC_COMMON_FAILOVER_DISK_WAIT_H
 #define TORC_COMMON_FAILOVER_DISK_WAIT_H
 
-/* A primary's wait at which the sentinels test its replicas' disks, so that they know those in time. */
+/* Once a primary has waited this long for its disk, the sentinels test its replicas' disks, so that the
+ * results are there before a failover. */
 #define DISK_SUSPECT_MS 1000
-/* The wait at which a disk hangs. With its failover, that stays well below ten seconds. */
+/* A disk counts as hung after a wait this long. The wait and the failover stay well below ten seconds. */
 #define DISK_HANGS_MS 5000
 
 #endif

@@ -2,8 +2,8 @@
 #ifndef TORC_COMMON_FAILOVER_STOPS_H
 #define TORC_COMMON_FAILOVER_STOPS_H
 
-/* What has happened to a member since it last caught up or led. The numbers are in the reply to GUARD DETACH.
- */
+/* What has happened to a member since it last caught up or was the primary. The numbers are in the reply to
+ * GUARD DETACH. */
 enum member_past {
     PAST_NONE,
     PAST_STOPPED,    /* it was stopped in order, and the group may have gone on without it */

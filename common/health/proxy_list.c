@@ -1,6 +1,6 @@
-/* The processes of one proxy have the same address, name, port and place. While a successor's former process
- * runs, one process at its address that has told nothing is taken for that. The other such processes at an
- * address count as one proxy. */
+/* The processes of one proxy have the same address, name, port and place. Processes of older releases do not
+ * introduce themselves. If a process reports that its predecessor still runs, one such process at its address
+ * is taken for that predecessor. The remaining ones at an address count as one proxy. */
 #include "common/health/proxy_list.h"
 #include "common/base/mem.h"
 #include "common/base/printable.h"

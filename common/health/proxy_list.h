@@ -13,7 +13,7 @@ struct proxy_process {
     struct slice items; /* as they came; read them with info_text_item */
     const char *ip, *name, *place, *release;
     int64_t port, started_ms;
-    bool is_introduced; /* otherwise its release is PROXY_OLDER_RELEASE, and it has told nothing */
+    bool is_introduced; /* false: no details are known, and the release is PROXY_OLDER_RELEASE */
 };
 
 struct listed_proxy {

@@ -9,7 +9,7 @@
 #define PROCESS_BYTES    (32 * MB) /* for the program, its buffers, and what waits for a silent replica */
 #define PROCESS_EIGHTHS  5         /* the most of a small container; those buffers shrink with it */
 #define RESERVE_BYTES    (12 * MB) /* beyond measured memory: code, the kernel's buffers, and a save */
-#define RESERVE_SHARE    16        /* the same in a large machine */
+#define RESERVE_SHARE    16        /* in a large machine, the reserve is its memory / RESERVE_SHARE */
 
 static const struct {
     unsigned permille;    /* the allowed part of the limit */

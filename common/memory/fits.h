@@ -35,8 +35,9 @@ uint64_t fits_limit(uint64_t limit, enum fits_purpose purpose);
 /* The most memory that a server may fill in a machine or container of this size, and thus the largest safe
  * maxmemory. The rest is for the process itself. */
 uint64_t fits_machine_room(uint64_t machine_bytes);
-/* The room assumes that the process takes all that is kept for it. A server that measures its resident memory
- * while data arrives need not assume that, and may go on until it measures this much. */
+/* The most resident memory that a server may reach in a machine of this size. fits_machine_room assumes the
+ * largest overhead of the process. A server that measures its resident memory while data arrives can use this
+ * limit instead. */
 uint64_t fits_machine_resident(uint64_t machine_bytes);
 /* How many more bytes of data fit, if that data divides into unmovable and movable bytes as `sample` does.
  * Returns UINT64_MAX if there is no limit. An empty sample stands for data that can all go to disk. */

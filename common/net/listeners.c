@@ -37,7 +37,8 @@ bool listeners_open_path(struct listeners *set, const char *path, struct io_list
     char name[IO_ADDR_TEXT_MAX];
     struct stat file;
     int pid, error = ENAMETOOLONG;
-    snprintf(name, sizeof(name), "%s%s", strchr(path, '/') ? "" : "./", path); /* or it is a host name */
+    /* A name without a slash would be parsed as a host name. */
+    snprintf(name, sizeof(name), "%s%s", strchr(path, '/') ? "" : "./", path);
     if (io_addr_parse(&options.addr, name, 0)) {
         options.fd = set->inherit ? set->inherit(set->owner, &options.addr) : -1;
         options.adopt = options.fd >= 0;

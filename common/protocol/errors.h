@@ -27,15 +27,15 @@ struct slice error_cause(struct slice message);
 
 /* What an error says about its request. Callers test for several kinds at once. */
 enum error_kind {
-    ERROR_KIND_FINAL = 0,            /* it is the request's outcome */
-    ERROR_KIND_OTHER_ROUTE = 1 << 0, /* it has not run, and may on another server or connection */
-    ERROR_KIND_NO_PRIMARY = 1 << 1,  /* it has not run, because the server is down, loading or replaced */
-    ERROR_KIND_TOO_EARLY = 1 << 2,   /* it has not run, because of a lock or a slot move */
-    ERROR_KIND_REFUSED = 1 << 3,     /* it has not run, because the primary cannot take it for now */
-    ERROR_KIND_IN_DOUBT = 1 << 4,    /* it may have run */
+    ERROR_KIND_FINAL = 0,            /* the error is the request's outcome */
+    ERROR_KIND_OTHER_ROUTE = 1 << 0, /* not run; another server or connection may run the request */
+    ERROR_KIND_NO_PRIMARY = 1 << 1,  /* not run, because the server is down, loading or replaced */
+    ERROR_KIND_TOO_EARLY = 1 << 2,   /* not run, because of a lock or a slot move */
+    ERROR_KIND_REFUSED = 1 << 3,     /* not run, because the primary cannot take the request for now */
+    ERROR_KIND_IN_DOUBT = 1 << 4,    /* the request may have run */
 };
-/* A proxy may send a request again after these, or ask for its outcome. So a server keeps no receipt of them.
- */
+/* After these kinds of error, a proxy may resend the request or ask for its outcome. So a server keeps no
+ * receipt of such an error. */
 #define ERROR_KINDS_PASSING                                                                                  \
     (ERROR_KIND_OTHER_ROUTE | ERROR_KIND_NO_PRIMARY | ERROR_KIND_TOO_EARLY | ERROR_KIND_IN_DOUBT)
 

@@ -7,8 +7,8 @@
 #define INTRODUCTION_ID_LEN 16
 #define INTRODUCTION_MAX    1024 /* a longer name is no introduction */
 
-/* A password is told by its mark: so many digits of its hash in ACL LIST. They tell a few passwords apart,
- * and are too few to confirm a guess. */
+/* A password's mark identifies it: PASSWORD_MARK_LEN digits of its hash in ACL LIST. These digits tell a few
+ * passwords apart, and are too few to confirm a guess. */
 #define PASSWORD_MARK_LEN  4
 #define PASSWORD_MARK_NONE "none" /* there is no password */
 

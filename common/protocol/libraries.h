@@ -7,11 +7,11 @@
 #define LIBRARY_OF_STOPS "torc-ctl"
 
 enum library_quirk {
-    /* It misreads a field that was added to a reply (common/connection/added_fields.h). */
+    /* The library misreads a field that was added to a reply (common/connection/added_fields.h). */
     QUIRK_STREAM_IDMP = 1 << 0,   /* XINFO STREAM: from idmp-duration to iids-duplicates */
     QUIRK_STREAM_NACKED = 1 << 1, /* XINFO STREAM FULL: a group's nacked-count */
     QUIRK_SLOWLOG_ARGC = 1 << 2,  /* SLOWLOG GET: an entry's seventh element */
-    /* It turns its cluster mode on by itself (server/cluster/only_shard.h). */
+    /* The library turns its cluster mode on by itself (server/cluster/only_shard.h). */
     QUIRK_DETECTS_MODE = 1 << 3,
 };
 

@@ -11,11 +11,12 @@
 /* How long a server keeps the receipts of a connection that has ended, and so how long a proxy inquires. */
 #define RECEIPT_LIFETIME_US 600000000
 #define RECEIPT_BYTES_MAX   ((size_t)1 << 20) /* a longer reply is kept only if its request has taken data */
-/* Replies to VERB_OUTCOME: the request has changed nothing. After the second, a later write of its connection
- * may have changed its keys. */
+/* Replies to VERB_OUTCOME: the request has changed nothing. VERB_ABSENT_PASSED adds that a later write of the
+ * same connection may have changed the request's keys. */
 #define VERB_ABSENT        "ABSENT"
 #define VERB_ABSENT_PASSED VERB_ABSENT " passed"
-/* Before the numbers of VERB_REPEAT: a server that would give that second reply must not run the request. */
+/* A prefix for the numbers of VERB_REPEAT: a server that would reply VERB_ABSENT_PASSED must not run the
+ * request. */
 #define VERB_REPEAT_PRECEDES_WRITE "unpassed "
 
 /* The argument of VERB_HALT from a proxy that resends a whole pipeline in order, and accepts postponed

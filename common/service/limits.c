@@ -50,7 +50,7 @@ static uint64_t read_number(struct io *io, const struct hierarchy *h, struct sli
     return num_parse_int64(word, strcspn(word, " \n"), &number) && number > 0 ? (uint64_t)number : 0;
 }
 
-/* Bytes, or percent of one core. */
+/* Returns bytes for a memory limit, and the percentage of one core for a CPU quota. */
 static uint64_t read_limit(struct io *io, const struct hierarchy *h, struct slice group) {
     uint64_t limit = read_number(io, h, group, h->file, false);
     if (limit == 0 || h->period_file == NULL) return limit;

@@ -16,7 +16,7 @@ static struct {
     struct logger output; /* writes to the file at once */
     char path[PATH_MAX];
     struct io_thread thread;
-    pthread_mutex_t lock; /* of the fields below, but for the first `len` bytes, which do not change */
+    pthread_mutex_t lock; /* guards the fields below, except the first `len` bytes, which do not change */
     pthread_cond_t queued, drained;
     uint64_t drains; /* times that the queue has become empty */
     uint64_t dropped_lines;
@@ -63,7 +63,7 @@ static void run(void *owner) {
     }
 }
 
-/* With the lock. */
+/* The caller holds the lock. */
 static void await_drain(int64_t wait_us) {
     int64_t until_us = clock_monotonic_us() + wait_us;
     struct timespec until = {until_us / 1000000, until_us % 1000000 * 1000};

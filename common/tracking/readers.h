@@ -23,7 +23,7 @@ struct readers_pool {
     /* Gets each entry of a table that was cleared with `notifies`. */
     void (*notify)(void *owner, struct slice key, const struct readers *r);
     void *owner;
-    size_t unnotified;               /* such tables that still have entries */
+    size_t unnotified;               /* the number of those tables that still have entries */
     size_t keys, items, bytes;       /* totals of all tables: keys, reader ids, bytes of key names */
     struct readers_garbage *garbage; /* owned: cleared maps that are not yet freed, or NULL */
 };
