@@ -249,7 +249,8 @@ static int run_command_line(int argc, char **argv) {
     read_command_line(&c, &line, argc, argv);
     static struct buf password, server_password; /* needed until the exit */
     const struct ctl_command *command = line.command;
-    /* For these two, --password-file names the deployment's file, which has two lines during a change. */
+    /* For `up` and `attach`, --password-file names the deployment's file, which has two lines during a
+     * change. */
     const char *login_file =
         command && (command->run == ctl_up || command->run == ctl_attach) ? NULL : c.password_file;
     if (!ctl_read_password(login_file, &password, &c.link.login) ||

@@ -118,8 +118,8 @@ static bool has_no_obstacle(struct apply *a) {
     return ctl_error(a->c, "repeat this command when that is resolved");
 }
 
-/* An older copy that was edited looks like a new file. So --yes alone never shrinks. An operator who reverts
- * may need the history most, so --revert does not cover that. */
+/* An older copy of the file that was edited looks like a new file. So --yes alone allows no step that
+ * shrinks. An operator who reverts may need the history most, so --revert allows no step that loses it. */
 static bool is_allowed(struct apply *a) {
     const struct step *shrinking = NULL;
     for (unsigned i = a->step_count; i-- > 0;)

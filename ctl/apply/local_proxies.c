@@ -5,9 +5,8 @@
 #include "ctl/apply/plan.h"
 #include "ctl/deployment/proxy_steps.h"
 
-#define TELL_MS                                                                                              \
-    3000 /* for a proxy and its former processes to tell of a password that they have just got               \
-          */
+/* How long a proxy and its former processes get to report a password that they have just received. */
+#define TELL_MS 3000
 
 static void add_marks(const struct texts *passwords, struct texts *marks) {
     for (size_t i = 0; i < passwords->count; i++)

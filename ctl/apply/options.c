@@ -411,7 +411,8 @@ static void explain_maxclients(struct apply *a) {
                   "to the proxy, so set their limit under 'proxy-options'.");
 }
 
-/* A process reads its files for the comparison, so each one on that machine would use up a timeout. */
+/* Each process reads its files for the comparison, so every process on a machine with a hung disk would cost
+ * a timeout. */
 static void pass_over_hung_disks(struct apply *a) {
     LAYOUT_FOR(p, &a->layout) {
         if (p->is_by_hand || p->state == LAYOUT_LEAVES || !observed_of(a, p)->disk_hangs) continue;

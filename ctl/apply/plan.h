@@ -10,10 +10,11 @@
 
 struct apply_options {
     bool shrink; /* --yes also covers steps that put data at risk, or protect it less */
-    bool revert; /* a file may be older than the one that was applied last; implies `shrink`, except for a
-                    history */
-    bool force;  /* a restart may interrupt the clients of a group that has no replica to spare, and a change
-                    of passwords may lock out local proxies */
+    /* A file may be older than the one that was applied last. Implies `shrink`, except for steps that lose
+     * history. */
+    bool revert;
+    bool force; /* a restart may interrupt the clients of a group that has no replica to spare, and a change
+                   of passwords may lock out local proxies */
     bool no_local; /* start and stop nothing on this machine */
     /* Runs another command of torc-ctl, whose name is words[0], and returns its exit code. */
     int (*run_command)(struct ctl *c, int count, char **words);
@@ -56,7 +57,7 @@ struct step {
     struct texts words;                   /* for `run` */
     const struct layout_process *process; /* for `run`; may be NULL */
     bool shrinks;
-    bool loses_history; /* then it also shrinks */
+    bool loses_history; /* implies `shrinks` */
     bool removes;       /* `process`, or else a shard */
 };
 
@@ -105,7 +106,7 @@ struct apply {
     struct texts users;     /* their names */
     bool only_open_kinds;   /* logins to the other kinds stay as they are for now */
     struct texts obstacles; /* sentences; no step runs while there is one, but see `needs_up` */
-    struct texts needs_up;  /* those of them that only `up` can remove, which let the passwords change */
+    struct texts needs_up;  /* the obstacles that only `up` can remove; passwords change despite them */
     struct texts notices;
     struct texts fixed_names; /* the options that need a restart; the tag is 1 if only labels show one */
     struct texts downtime;    /* why those restarts need --force */
@@ -169,8 +170,8 @@ bool members_await(struct apply *a, const char *group);
 bool successors_fit(struct apply *a, const struct layout_process *primary);
 void sites_compare(struct apply *a);
 void passwords_compare(struct apply *a);
-/* Names the local proxies that need the file's last password. If the run `refuses_more` logins than before,
- * one that it would lock out is an obstacle. */
+/* Names the local proxies that need the file's last password. If the run `refuses_more` logins than before, a
+ * proxy that it would lock out is an obstacle. */
 void local_proxies_compare(struct apply *a, bool refuses_more);
 /* After a comparison: if a restart has put new passwords in force, revokes the earlier ones in the record. */
 void passwords_note(struct apply *a);

@@ -161,7 +161,7 @@ static void note_silence(struct apply *a, const struct layout_process *p, struct
         a->has_silent_member |= p->state == LAYOUT_STAYS;
         if (a->link.timed_out || may_run(a, p))
             plan_note(&a->obstacles, "The %s %s does not answer (%s).", kind, address.text, a->link.why);
-        else /* it does not run, so it misses no change */
+        else /* the process does not run, so it misses no change */
             plan_await_up(a, "The %s %s does not answer (%s).", kind, address.text, a->link.why);
         plan_note(&a->machines_without_up, "%s", a->d->machines[p->machine].host);
     }

@@ -87,7 +87,7 @@ static bool use_folder(struct ctl *c, const char *folder, const char *settings_f
     return machine_init_alone(&a->machine, c, d);
 }
 
-/* Another user must not choose where this one sends a password. */
+/* Another user must not be able to choose where this user's password is sent. */
 static bool is_trusted(struct ctl *c, const char *folder) {
     struct stat found;
     return lstat(folder, &found) != 0 || found.st_uid == geteuid() ||

@@ -40,10 +40,10 @@ struct attachment {
     struct buf sentinels; /* the given ones, and those that the proxy has learned of (contact.h) */
 };
 
-/* Whether one is found without --folder. */
+/* Whether an attachment is found without --folder. */
 bool attachment_exists(void);
-/* Sets c->attachment, with the stored settings if there are any. `folder` may be NULL. A new one is for
- * systemd if it `may_use_units`. Nothing is written. */
+/* Sets c->attachment, with the stored settings if there are any. `folder` may be NULL. With `may_use_units`,
+ * a new attachment runs under systemd. Nothing is written. */
 bool attachment_open(struct ctl *c, const char *folder, bool may_use_units);
 void attachment_destroy(struct attachment **a);
 /* Copies the value, which may be NULL. A path becomes absolute. */

@@ -1,7 +1,7 @@
 /* The given sentinels may all have been replaced, so the proxy's copy of the record is asked first.
  *
- * A change of the password ends with the removal of its first line, which needs no step on this machine if
- * the proxy sends the second line by then. So the second is sent, unless it is rejected. */
+ * During a change of the password, the password file has two lines. The proxy sends the second one unless
+ * that is rejected, so the later removal of the first line needs no step on this machine. */
 #include "ctl/attach/contact.h"
 #include "common/sites/standby.h"
 #include "ctl/deployment/access.h"
@@ -94,7 +94,8 @@ static bool log_in(struct ctl *c, struct ctl_link *link, enum process_kind kind,
                      link->login.password ? "rejects the password" : "requires a password", option);
 }
 
-/* Returns false if the sentinel is an obstacle. Otherwise `v` has its record, or *silence the reason. */
+/* Returns false if the sentinel rejects the login, or disagrees about TLS. Otherwise `v` has the sentinel's
+ * record, or *silence says why there is none. */
 static bool try_sentinel(struct ctl *c, const char *text, struct view *v, struct buf *silence) {
     struct ctl_link link;
     struct address at;
@@ -124,7 +125,7 @@ static bool try_sentinel(struct ctl *c, const char *text, struct view *v, struct
     return ok;
 }
 
-/* One primary that answers speaks for all servers. */
+/* The first primary that answers stands for all servers. */
 static bool try_servers(struct ctl *c, const struct record *r) {
     struct ctl_link link;
     bool ok = true;
@@ -140,8 +141,8 @@ static bool has_usable_certificates(struct ctl *c) {
     return !c->link.use_tls || tls_to_connect(&c->link.tls, &err) || ctl_error(c, "%s", err.text);
 }
 
-/* The address of a sentinel that has left may be another program's by now, so one record outweighs the
- * obstacles. */
+/* The address of a sentinel that has left may be another program's by now. So if one sentinel gives a record,
+ * rejections at other addresses do not count. */
 bool contact_try(struct ctl *c, struct view *v, struct buf *silence) {
     char at[ADDRESS_MAX];
     struct address address;

@@ -100,7 +100,7 @@ static bool store_configuration(struct attachment *a, struct slice own_lines) {
 
 /* --- the process --- */
 
-/* The applications' link has no TLS. With `default-user servers`, the servers' password is the one. */
+/* The applications' link has no TLS. With `default-user servers`, it logs in with the servers' password. */
 static void init_link(const struct ctl *c, struct ctl_link *link) {
     ctl_link_init_like(link, &c->link);
     link->use_tls = false;
@@ -117,7 +117,7 @@ static struct probe_logins list_logins(const struct deployment *d) {
 
 enum state {
     STATE_SILENT,
-    STATE_UNKNOWN, /* it answers, but does not tell */
+    STATE_UNKNOWN, /* the proxy answers, but does not report its state */
     STATE_OUTDATED,
     STATE_CURRENT,
 };
@@ -169,7 +169,7 @@ static bool refresh(struct ctl *c, struct ctl_link *link) {
     return true;
 }
 
-/* A process whose folder was deleted cannot use a new one. */
+/* A running proxy whose folder was deleted cannot use the new folder, so it is stopped first. */
 bool local_proxy_run(struct ctl *c, struct slice configuration) {
     struct attachment *a = c->attachment;
     struct machine *m = &a->machine;

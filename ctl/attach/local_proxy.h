@@ -8,13 +8,13 @@
 
 /* Appends the configuration, and has the installed proxy judge it. Nothing is written. */
 bool local_proxy_render(struct ctl *c, struct buf *out);
-/* Whether a process could listen at its address now. */
+/* Whether a process could listen at the proxy's address now. */
 bool local_proxy_has_free_address(struct ctl *c);
 /* Stores the configuration, and returns once a process of the installed release listens with it. */
 bool local_proxy_run(struct ctl *c, struct slice configuration);
 /* Call it once the proxy serves. It waits for a restart that the deployment's options have caused. */
 bool local_proxy_settle(struct ctl *c);
-/* Adds a problem unless it serves all shards of the record, and a notice if it needs a restart. */
+/* Adds a problem unless the proxy serves all shards of the record, and a notice if it needs a restart. */
 void local_proxy_check(struct ctl *c, const struct record *r, struct findings *out);
 
 #endif

@@ -16,7 +16,7 @@
 struct series {
     const struct burst *seconds;
     size_t count;
-    uint64_t *usual; /* for each of them */
+    uint64_t *usual; /* the usual count for each of `seconds` */
 };
 
 static int by_size(const void *one, const void *other) {
@@ -44,7 +44,7 @@ static bool follows_directly(const struct series *s, size_t i) {
 }
 
 /* A burst starts in the middle of a second, where its first part may be too small to stand out. That second
- * belongs to it if it has more than each of the seconds before. */
+ * belongs to the burst if its count is above that of each recent second. */
 static bool starts_earlier(const struct series *s, size_t i) {
     if (!follows_directly(s, i)) return false;
     const struct burst *start = &s->seconds[i - 1];

@@ -9,8 +9,9 @@ struct burst {
     uint64_t count;
 };
 
-/* Replaces single seconds by their bursts, and returns the number of those. The seconds are in their order,
- * and all of them are among `all`. The usual count of a second is taken to be at least `usual_min`. */
+/* Replaces the entries of `seconds` by the bursts that they form, and returns the number of bursts. The
+ * entries must be in order of time, and lie within `all`. The usual count of a second is taken to be at least
+ * `usual_min`. */
 size_t bursts_find(struct burst *seconds, size_t count, const struct moments *all, uint64_t usual_min);
 
 #endif

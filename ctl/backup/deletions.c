@@ -31,8 +31,8 @@ static const struct {
     [SWAPDB] = {.name = "SWAPDB"},
 };
 
-/* Each size of TTL has its own bursts, so a wrong one stands out although the number of commands is as usual.
- */
+/* Each size of TTL has its own bursts, so a wrong TTL stands out although the number of commands is as
+ * usual. */
 static const int ttl_sizes_s[] = {10, 60, 600, 3600, 6 * 3600, 86400, SPAN_MAX_S};
 
 struct event {
@@ -89,7 +89,7 @@ static bool is_counted(const struct search *s, struct slice key) {
            (s->pattern == NULL || glob_match(s->pattern, strlen(s->pattern), key.ptr, key.len, false));
 }
 
-/* Returns 0 for a TTL that has not run out, and so has ended no key. */
+/* Returns the TTL's entry in ttl_sizes_s, or 0 if the TTL has not run out, and so has expired no key. */
 static int size_of_ttl(const struct search *s, struct slice deadline) {
     int64_t deadline_ms;
     if (!num_parse_int64(deadline.ptr, deadline.len, &deadline_ms) || deadline_ms / 1000 > s->now_s) return 0;
@@ -157,7 +157,7 @@ static void scan_member(struct past *p, const struct past_member *m, struct sear
         ctl_say(p->shards->ctl, "Note: the list lacks the part of %s: %s.\n", m->address, p->link.why);
 }
 
-/* The primary comes first. */
+/* Scans the primary first, and the other members only for the moments that are still missing. */
 static void scan_shard(struct past *p, const struct past_shard *shard, const struct moments *all,
                        struct search *s) {
     struct moments left = {0};

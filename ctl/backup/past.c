@@ -56,7 +56,7 @@ bool past_connect(struct past *p, const struct past_member *m) {
     return ok;
 }
 
-/* Its clock may be behind, or a transaction or a move may be undecided. */
+/* The primary's clock may be behind, or a transaction or a move may be undecided. */
 static bool await_primary(struct past *p, struct past_member *m, int64_t moment) {
     struct ctl *c = p->shards->ctl;
     bool ok = past_connect(p, m);
@@ -223,7 +223,7 @@ static void take_command(struct file_scan *f, const struct slice *argv, int argc
     struct slice message = argc == 2 && slice_is(argv[0], "ping") ? argv[1] : SLICE("");
     struct history_stamp stamp;
     int64_t db;
-    if (!scan->is_base && f->reader.at > f->reader.group_end) { /* so no checksum covers it */
+    if (!scan->is_base && f->reader.at > f->reader.group_end) { /* no checksum covers this record */
         if (scan->stamp.at_s) f->fault = "it has a record that Torc has not written";
         if (f->fault) return;
     }

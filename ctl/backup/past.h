@@ -13,7 +13,7 @@ struct past_member {
     struct buf info;
     struct aof_file *files; /* owned; oldest first, and the first is a base */
     unsigned file_count;
-    struct moments moments; /* that its files can rebuild; a failed read takes some away */
+    struct moments moments; /* the moments that the files can rebuild; a failed read removes some */
 };
 
 struct past_shard {
@@ -50,7 +50,7 @@ bool past_read(struct past *p, const struct aof_file *file, bool (*take)(void *a
 /* Reads the increments of one member in their order, and verifies them. */
 struct past_scan {
     struct history_stamp stamp; /* of the current record; 0 before the first stamp */
-    int64_t until_s;            /* it stops once the floor has reached this */
+    int64_t until_s;            /* the scan stops once the stamps' floor has reached this moment */
     int db;
     bool is_base; /* a base of commands has stamps, but no checksums */
     /* Gets each record but stamps, SELECT, MULTI and EXEC. */

@@ -35,8 +35,8 @@ void past_give_up_source(const struct past *p, const struct past_source *source)
                    next < m->file_count ? MAX(m->files[next].since_s, p->moment) : MOMENT_LAST);
 }
 
-/* A server adopts the files of others as its base: Valkey's compressed snapshots, and single append-only
- * files in which commands follow a snapshot. */
+/* A server may have adopted a foreign file as its base: a compressed snapshot of Valkey, or a single
+ * append-only file in which commands follow a snapshot. */
 bool past_open_source(struct past *p, struct past_source *source) {
     const struct aof_file *base = &source->member->files[source->base];
     if (!past_connect(p, source->member)) return false;

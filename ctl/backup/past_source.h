@@ -9,7 +9,8 @@
 struct past_source {
     struct past_member *member; /* NULL: no member has the moment */
     unsigned base;
-    enum { PAST_SNAPSHOT, PAST_COMMANDS, PAST_FOREIGN } format; /* of the base; the last is only copied */
+    /* The format of the base. A PAST_FOREIGN base is only copied, not parsed. */
+    enum { PAST_SNAPSHOT, PAST_COMMANDS, PAST_FOREIGN } format;
     int64_t sound_s; /* the last moment for which the latest read has proved the files */
 };
 struct past_source past_find_source(const struct past *p, const struct past_shard *shard);
@@ -19,14 +20,16 @@ bool past_open_source(struct past *p, struct past_source *source);
 
 /* Gets the content of a source, in this order. Any function stops the read by calling ctl_error. */
 struct past_sink {
-    struct key_sink snapshot; /* gets a foreign base as `bytes`. Its owner is that of the next two */
+    /* Gets a foreign base as `bytes`. Its `owner` is also passed to end_base and record. */
+    struct key_sink snapshot;
     void (*end_base)(void *owner);
-    void (*record)(void *owner, int db, const struct slice *argv, int argc); /* also those of a base */
+    /* Also gets the commands of a base in command format. */
+    void (*record)(void *owner, int db, const struct slice *argv, int argc);
     struct key_counts counts; /* of the snapshot, from end_base on */
 };
-/* If it fails without ctl_error, the files are damaged or out of reach. */
+/* A failure without ctl_error means that the files are damaged or unreachable. */
 bool past_read_source(struct past *p, struct past_source *source, struct past_sink *sink);
-/* After such a failure: the member loses the moments that depend on the files. */
+/* Call it after such a failure. Removes the moments that depend on these files from the member's set. */
 void past_give_up_source(const struct past *p, const struct past_source *source);
 
 #endif

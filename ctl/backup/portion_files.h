@@ -30,7 +30,7 @@ struct joined_snapshot {
     struct backup_output output;
     struct key_counts counts;
     unsigned count;             /* of the snapshots that were added */
-    int first_version, version; /* the file's header has the first, and its records need the second */
+    int first_version, version; /* the RDB version in the file's header; the one that its records need */
     bool is_whole, has_keys;    /* of the snapshot that is being added */
     struct buf unwritten;
     uint64_t crc;

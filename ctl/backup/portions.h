@@ -21,7 +21,7 @@ struct portion_size {
 
 struct portion {
     unsigned first, end; /* buckets */
-    unsigned used;       /* those of them that have keys */
+    unsigned used;       /* the number of these buckets that have keys */
     struct portion_size size;
 };
 
@@ -29,21 +29,23 @@ struct portions {
     struct past_source source;
     struct map links;                   /* from the hash of a key to that of a key in the same bucket */
     struct portion_size *buckets;       /* owned */
-    struct portion_size total, largest; /* the second has the largest bucket's figure in each member */
+    struct portion_size total, largest; /* each field of `largest` is the maximum over all buckets */
     uint64_t common_bytes;              /* of records that each portion gets */
     uint64_t base_bytes;
     int databases;
-    /* SORT reads keys by patterns. All keys that begin as all of those patterns do are linked. */
+    /* SORT reads keys by patterns. All keys that begin with the common prefix of those patterns are
+     * linked. */
     bool has_patterns;
     struct buf pattern_start;
     struct key_refs keys;
 };
 
-/* `p` must not move. Call portions_deinit also after a failure, which is one of past_read_source. The survey
- * sets *lacks_memory and calls ctl_error if it needs more than `memory_max` itself. */
+/* `p` must not move. The survey fails as past_read_source does; call portions_deinit then too. If the survey
+ * itself needs more than `memory_max`, it sets *lacks_memory and calls ctl_error. */
 bool portions_survey(struct portions *p, struct past *past, struct past_source source, uint64_t memory_max,
                      bool *lacks_memory);
-/* A survey may count a key before it finds the key's link. This repeats it, unless that cannot matter. */
+/* A survey may count a key before it finds the key's link. This repeats the survey, unless that error cannot
+ * matter. */
 bool portions_recount(struct portions *p, struct past *past, uint64_t portion_memory);
 void portions_deinit(struct portions *p);
 

@@ -57,7 +57,7 @@ static bool check_moment(struct rebuild *r, const char *why) {
 
 /* --- the survey --- */
 
-/* Returns false if the failure was no damage. */
+/* Gives up a source that is damaged or unreachable. Returns false if the failure had another cause. */
 static bool pass_over(struct rebuild *r, struct portions *p) {
     if (r->ctl->error[0]) return false;
     ctl_say(r->ctl, "The history of %s cannot be read: %s.\n", p->source.member->address, r->past.link.why);
@@ -132,7 +132,7 @@ static bool open_batch(struct rebuild *r, const struct shard_rebuild *s, struct 
     return true;
 }
 
-/* A base that is no snapshot has not been verified, and so is suspected at once. */
+/* A base that is not a snapshot has not been verified, so a failure to load it counts as damage. */
 static bool save_portion(struct rebuild *r, const struct portions *p, struct scratch *scratch) {
     scratch->command = &r->command;
     scratch->databases = p->databases;

@@ -13,7 +13,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#define READS_MAX 32 /* of the files, for lack of disk space */
+#define READS_MAX 32 /* the most passes over the files when disk space is short */
 
 /* --- memory --- */
 
@@ -28,7 +28,7 @@ static uint64_t available_memory(void) {
     return bytes;
 }
 
-/* 0 unless the server shares this process's container. */
+/* The server's resident memory if it shares this process's container, and otherwise 0. */
 static uint64_t memory_in_container(struct past *p, const struct past_member *m) {
     char machine[64];
     uint64_t container = limits_memory_group(p->link.io);

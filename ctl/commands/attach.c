@@ -91,7 +91,8 @@ static bool read_arguments(struct ctl *c, struct arguments *given, int count, ch
     return objection == NULL || !ctl_fail("attach", objection);
 }
 
-/* With hosts, the command line says everything. Without, it changes what the last one has said. */
+/* A command line with hosts replaces all stored settings. One without hosts changes only the settings that it
+ * names. */
 static bool take_arguments(struct ctl *c, char *const *given) {
     struct attachment *a = c->attachment;
     bool is_complete = given[ATTACHMENT_SENTINELS] != NULL;

@@ -16,7 +16,7 @@ struct server {
     struct server *next;
     struct address at;
     struct ctl_link link;
-    char status[32]; /* its reclaim_status */
+    char status[32]; /* the server's INFO field reclaim_status */
 };
 
 #define SERVERS_FOR(s, first) for (struct server *s = (first); s; s = s->next)

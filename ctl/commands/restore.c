@@ -31,8 +31,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#define ATTEMPTS_MAX 5     /* that empty the target; the restore itself may be what ends a server */
-#define OUTAGE_MS    60000 /* for which it waits for the target's primaries */
+#define ATTEMPTS_MAX 5     /* each attempt empties the target; the restore itself may be what ends a server */
+#define OUTAGE_MS    60000 /* how long a restore waits for the target's primaries */
 #define RETRY_MS     500
 
 struct restore {
@@ -41,7 +41,7 @@ struct restore {
     bool data_only, ignores_saved_homes;
     char *functions_from;
     bool is_part;
-    bool has_moved_slots, starts_again; /* either follows an earlier verification and confirmation */
+    bool has_moved_slots, starts_again; /* with either, verification and confirmation are done already */
     struct part part;
     char *new_ttl;
     struct skipped_keys skipped;
@@ -271,7 +271,8 @@ static void on_interrupt(int number) {
     if (write(STDERR_FILENO, text, sizeof(text) - 1) < 0) errno = saved_errno;
 }
 
-/* Until the target is empty, Ctrl-C can still save old data, and so ends the command at once. */
+/* Until the target is emptied, Ctrl-C ends the command at once, because that can still save the old data.
+ * From here on, the first Ctrl-C does not end it. */
 static void outlast_first_interrupt(void) {
     struct sigaction before, once = {.sa_handler = on_interrupt, .sa_flags = (int)SA_RESETHAND | SA_RESTART};
     if (sigaction(SIGINT, NULL, &before) == 0 && before.sa_handler != SIG_IGN) sigaction(SIGINT, &once, NULL);
@@ -363,7 +364,7 @@ static bool open_target(struct restore *r) {
     return is_open;
 }
 
-/* The target is open. */
+/* The caller has opened the target. */
 static int run(struct restore *r, int count, char **paths) {
     struct target *t = &r->target;
     const struct key_choice *choice = &r->part.choice;
@@ -390,7 +391,8 @@ static bool was_cut_short(const struct restore *r) {
 }
 
 /* Repeats the checks until the target is emptied again, because they may fail for any reason during a
- * failover. Without the mark, the data may be another restore's by now, or the operator has accepted it. */
+ * failover. If the target is no longer marked as incomplete, the data may be another restore's by now, or the
+ * operator has accepted it. */
 static int start_again(struct restore *r, int count, char **paths) {
     struct ctl *c = r->ctl;
     struct target *t = &r->target;

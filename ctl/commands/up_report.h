@@ -13,7 +13,7 @@ struct up_report { /* everything is borrowed */
     bool is_first_start; /* this machine had not seen the deployment before */
     bool may_wait, is_last_step;
     bool lacks_memory;   /* a primary refuses writes, or a replica here cannot hold its data */
-    bool lacks_record;   /* a sentinel of this machine has an earlier one */
+    bool lacks_record;   /* a sentinel of this machine has an outdated record */
     bool awaits_server;  /* one of this machine is not ready to take over for another reason */
     int64_t deadline_us; /* of --timeout, or 0 */
 };

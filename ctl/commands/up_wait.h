@@ -22,7 +22,7 @@ struct up {
     bool is_last_step;            /* before the timeout */
     bool awaits_servers;          /* the shards serve, but this machine's servers are not ready */
     bool leaves_creation;         /* its last settings have failed, and are left to `apply` */
-    bool stays;                   /* in the foreground */
+    bool stays;                   /* `up` stays in the foreground */
     bool is_all_cores, is_lost, resets_passwords;
     int64_t began_ms, serving_since_us;
     /* Of the servers that load, sync or build indexes: */

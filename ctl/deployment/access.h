@@ -23,7 +23,7 @@ void access_close(struct ctl *c);
 void access_reload_passwords(struct ctl *c);
 /* Reads the record that a machine's folder remembers. Returns false, without an error, if there is none. */
 bool access_recall(struct io *io, const char *folder, struct record *out);
-/* The same from the copy that the folder's proxy keeps. */
+/* Like access_recall, but reads the copy that the folder's proxy keeps. */
 bool access_recall_of_proxy(struct io *io, const char *folder, struct record *out);
 /* The same, but the proxy's copy of the record if that is newer. */
 void access_recall_newest(struct io *io, const char *folder, struct record *out);

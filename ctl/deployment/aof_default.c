@@ -1,6 +1,6 @@
 /* The record's line of applied files decides, so machines that join later agree with the others. There is no
  * such line during the creation, or after the record was rebuilt. Then this machine's configurations decide.
- * They also do after an `apply` of an earlier release, which drops the word from that line. */
+ * They also do after an `apply` of an earlier release, which drops `aof-default` from that line. */
 #include "ctl/deployment/aof_default.h"
 #include "common/base/mem.h"
 #include "common/io/io_private_file.h"

@@ -536,7 +536,7 @@ static bool read_homes(struct reader *r, yaml_node_t *node) {
            fail(r, line_of(node), "the homes have %u shards, but 'shards' is %u", shards, d->shards);
 }
 
-/* It becomes an option of the servers, behind the append-only file that it needs. */
+/* `history` becomes an option of the servers. It comes after `appendonly`, which it needs. */
 static bool read_history(struct reader *r, const yaml_node_t *node) {
     struct deployment_options *options = &r->d->options[PROCESS_SERVER];
     const char *text = node ? text_of(node) : NULL, *appends = deployment_options_find(options, "appendonly");

@@ -65,7 +65,7 @@ struct deployment_home {
 /* Everything is owned, and all paths are absolute. */
 struct deployment {
     char *path;
-    bool is_attachment; /* it has only this machine's local proxy (ctl/attach), and no file */
+    bool is_attachment; /* the deployment has only this machine's local proxy (ctl/attach), and no file */
     struct deployment_machine *machines;
     unsigned machine_count;
     unsigned shards, replicas, sentinels, acks;
@@ -107,7 +107,7 @@ void deployment_deinit(struct deployment *d);
 bool deployment_read_trusted(const char *path, struct buf *text, struct buf *error);
 /* Adds the one or two lines of a password file. On failure, appends the reason to *error. */
 bool deployment_read_passwords(const char *path, struct texts *passwords, struct buf *error);
-/* The command of torc-ctl that starts its processes. */
+/* The command of torc-ctl that starts the deployment's processes. */
 static inline const char *deployment_command(const struct deployment *d) {
     return d->is_attachment ? "attach" : "up";
 }

@@ -27,8 +27,8 @@ static bool is_server_folder(const char *path, const char *folder) {
     return is_within(path, folder) && strncmp(path + strlen(folder), "/server-", strlen("/server-")) == 0;
 }
 
-/* At the folder, above it, or at a server's folder in it. The root does not match, because its name ends with
- * a slash. */
+/* Whether a file system is mounted at the folder, above it, or at a server's folder in it. The root does not
+ * match, because its name ends with a slash. */
 static bool has_mount(const char *folder) {
     FILE *mounts = setmntent("/proc/self/mounts", "re");
     bool has = false;

@@ -5,7 +5,8 @@
 #include <stdbool.h>
 
 const char *image_volume(void); /* NULL outside the image */
-/* Advice must not name `down` then: the container has usually ended with the error, and would restart. */
+/* In the image, advice must not name `down`: the container has usually ended with the error, and would
+ * restart. */
 bool image_is_in_use(void);
 /* Returns `folder`, or the image's volume if `folder` would be deleted with the container. */
 const char *image_lasting_folder(const char *folder);

@@ -25,8 +25,8 @@ static bool find_machine(struct machine *m) {
     return true;
 }
 
-/* The name that keeps this machine from starting, or NULL. If no address is this machine's, any name may be.
- */
+/* The unresolved host name that keeps this machine from starting, or NULL. If no address is this machine's,
+ * any unresolved name may be this machine's. */
 static const char *unresolved_name(const struct machine *m, bool may_be_unknown) {
     const struct deployment *d = m->deployment;
     if (m->index >= 0 && deployment_option(d, PROCESS_SERVER, "bind")) return NULL;

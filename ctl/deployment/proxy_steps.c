@@ -100,7 +100,8 @@ static bool differs(struct slice items, struct slice sentinel, const char *name)
     return value.len && !slice_eq(value, info_text_item(sentinel, name));
 }
 
-/* A certificate that lasts as long as the sentinel's is renewed with it, however short both are. */
+/* A proxy's certificate that lasts as long as the sentinel's is assumed to be renewed with it, however soon
+ * both expire. */
 static unsigned judge_certificates(const struct proxy_steps *s, struct slice items, struct slice sentinel) {
     int64_t now_s = io_wall_us(s->ctl->link.io) / 1000000;
     int64_t expires_s = info_text_number(info_text_item(items, "expires"));
@@ -129,7 +130,8 @@ static bool may_be_of_file(const struct proxy_steps *s, const struct listed_prox
     return s->ctl->deployment && has_address_of_file(s->ctl->deployment, proxy->processes);
 }
 
-/* The file has one proxy on a machine. One that has not told its port comes first at its address. */
+/* The deployment file has one proxy on a machine. A proxy that has not reported its port is sorted first at
+ * its address, and counts only if no later one there can be the file's. */
 static bool is_of_file(const struct proxy_steps *s, const struct proxy_list *list,
                        const struct listed_proxy *proxy) {
     for (const struct listed_proxy *other = proxy + 1;

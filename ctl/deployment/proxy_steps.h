@@ -9,9 +9,9 @@
 
 enum proxy_need {
     PROXY_OTHER_RELEASE,
-    PROXY_OLDER_PASSWORD, /* it is still accepted */
+    PROXY_OLDER_PASSWORD, /* the proxy's password is still accepted */
     PROXY_REFUSED_PASSWORD,
-    PROXY_REFUSED_LOGIN, /* of an older release, which does not tell whether it has another password by now */
+    PROXY_REFUSED_LOGIN, /* a proxy of an older release; it may have another password by now */
     PROXY_OTHER_CA,
     PROXY_EXPIRES_SOON,
     PROXY_EXPIRED,

@@ -16,8 +16,8 @@ bool up_passwords_check(struct machine *m, const struct layout *l, const struct 
                         enum up_passwords_occasion occasion);
 /* Just before the configuration files are replaced. It names the processes that lose a password. */
 bool up_passwords_prepare(struct machine *m, const struct layout *l, bool resets);
-/* After each look at the started processes. It stops them if their passwords turn out to be revoked.
- * `stays`: in the foreground. */
+/* Call it after each poll of the started processes. Stops them if their passwords turn out to be revoked.
+ * `stays` says that `up` runs in the foreground. */
 bool up_passwords_follow(struct machine *m, const struct layout *l, const struct existence *found,
                          bool resets, bool stays);
 

@@ -9,7 +9,7 @@
 
 struct queue_keys {
     bool exist;
-    bool have_tags; /* so the application has placed them itself */
+    bool have_tags; /* the keys have hash tags, so the application has placed them itself */
 };
 
 static bool scan_database(struct ctl *c, struct ctl_link *l, const struct pin *pin, struct queue_keys *keys) {
@@ -32,7 +32,7 @@ static bool scan_database(struct ctl *c, struct ctl_link *l, const struct pin *p
     return true;
 }
 
-/* The change of a pin holds scripts, so a deployment without the queue must not get one. */
+/* Adding a pin delays scripts, so a deployment without the queue must not get the pin. */
 static bool needs_pin(struct ctl *c, struct ctl_link *l, struct slice keyspace, const struct pin *pin) {
     struct queue_keys keys = {0};
     struct slice counts;

@@ -11,8 +11,8 @@
 #include "server/persist/files/sync_pace.h"
 #include <sys/param.h>
 
-#define LOOK_BYTES (128 << 10) /* half of the smallest step */
-#define LOOK_US    5000        /* while the load waits */
+#define LOOK_BYTES (128 << 10) /* bytes sent between two polls of the disks: half of the smallest step */
+#define LOOK_US    5000        /* the interval of those polls while the load waits */
 
 struct paced_disk {
     struct paced_disk *next;
@@ -86,7 +86,7 @@ static void free_disk(struct paced_disk *d) {
 
 /* --- the shards --- */
 
-/* `d` is taken. */
+/* Takes ownership of `d`. */
 static void add_if_appending(struct paced_shard *p, struct paced_disk *d, const struct buf *info) {
     if (!info_text_has(buf_slice(info), "aof_position")) {
         free_disk(d);

@@ -14,7 +14,7 @@
 
 struct sent_key {
     struct link link;
-    bool is_due; /* it may reach its deadline just before the server gets it */
+    bool is_due; /* the key may reach its deadline just before the server gets it */
     int db;
     size_t len;
     char name[];

@@ -15,7 +15,7 @@ struct part {
 };
 
 struct key_sink part_sink(struct part *p); /* needs choice.skipped */
-void part_deinit(struct part *p);          /* after the writer's end */
+void part_deinit(struct part *p);          /* call it after the writer has ended */
 /* Whether the key may have expired by the time that a server gets a command for it. */
 bool part_is_due(const struct part *p, const struct entry *e);
 

@@ -29,8 +29,8 @@ struct key_sink {
     bool (*bytes)(void *owner, struct slice bytes);   /* the file itself */
     bool (*search)(void *owner, struct slice dump);   /* valid definitions (server/search/schema/items.h) */
     bool (*template)(void *owner, struct slice text); /* see hash_template.h */
-    bool (*piece)(void *owner,
-                  const struct rdb_piece *piece); /* the file itself, also keys that are left out */
+    /* Gets all bytes of the file, including the keys that are left out. */
+    bool (*piece)(void *owner, const struct rdb_piece *piece);
 };
 
 struct key_counts {

@@ -193,7 +193,7 @@ static void on_reply(void *link, struct slice reply) {
     l->answered = true;
 }
 
-/* These three return false if the server ends. Loading and saving take as long as the data needs. */
+/* This function and the next two return false if the server ends. Loading and saving have no time limit. */
 static bool connect_to(struct scratch *s, struct ctl_link *l, const struct io_addr *socket) {
     bool is_open = false;
     CTL_WAIT(w, l, CTL_WAIT_FOREVER) {

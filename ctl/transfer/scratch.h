@@ -29,10 +29,10 @@ struct scratch {
     /* For scratch_save. With `maxdisk`, values beyond `maxmemory` go to the folder. */
     uint64_t maxdisk, maxmemory;
     int databases;
-    uint64_t memory_max; /* 0: any. A server that needs more is ended, and sets the next member */
+    uint64_t memory_max; /* 0: no limit. A server that needs more is killed, and lacks_memory is set */
     bool lacks_memory;   /* also set if the kernel has killed the server */
-    /* Borrowed; NULL: none. For a rebuild: it is sent before SAVE, no key expires, and the server has a low
-     * priority. */
+    /* A command that is sent before SAVE, for a rebuild. With it, no key expires, and the server has a low
+     * priority. Borrowed; NULL: none. */
     const struct texts *command;
     struct buf reply; /* to that command */
 };
@@ -43,7 +43,8 @@ void scratch_close(struct scratch *s);
 /* `subfolder` is empty, or ends with a slash. The result is valid until the next call. */
 const char *scratch_path(struct scratch *s, const char *subfolder, const char *name);
 void scratch_read(struct scratch *s, const char *name, struct buf *out); /* appends a small file */
-uint64_t scratch_memory_share(struct io *io); /* of this machine, which may also run servers */
+/* The part of this machine's memory for a temporary server. The machine may also run other servers. */
+uint64_t scratch_memory_share(struct io *io);
 /* The most databases that this server's options allow. It is a generous guess if CONFIG is refused. */
 int scratch_databases_of(struct ctl_link *server);
 const char *scratch_parent(void); /* the folder in which scratch_open makes its own */

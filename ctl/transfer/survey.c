@@ -17,7 +17,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#define FULL_DISK_MS 60000 /* for which a load waits without writing a further key */
+#define FULL_DISK_MS 60000 /* how long a load waits for a full disk without writing a further key */
 
 /* One pass over the files. */
 struct pass {

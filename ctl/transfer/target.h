@@ -93,7 +93,8 @@ bool target_count_missing(struct target *t, const struct data_set *data, uint64_
 
 /* Whether it has keys, functions or search definitions, as of its latest INFO. */
 bool target_has_data(struct target *t);
-bool target_is_marked(struct target *t); /* as incomplete; likewise */
+/* Whether the target is marked as incomplete, as of its latest INFO. */
+bool target_is_marked(struct target *t);
 /* Says what will be deleted, and asks. */
 bool target_confirm(struct target *t);
 /* Repeats the checks that depend on the target's state, which may have changed during the question. */

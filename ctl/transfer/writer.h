@@ -26,7 +26,7 @@ struct writer_command {
 struct writer_resumption {
     uint64_t key;         /* the number of the key that is being sent; the caller sets it */
     bool is_needed;       /* MISCONF was the first error. Later replies are ignored */
-    uint64_t unconfirmed; /* then: all keys with lower numbers have been written whole */
+    uint64_t unconfirmed; /* with is_needed: all keys with lower numbers have been written whole */
 };
 
 struct writer {
@@ -69,8 +69,8 @@ const struct buf *writer_call(struct writer *w, int db, struct slice key, const 
 const struct buf *writer_try(struct writer *w, unsigned shard, const struct slice *argv, unsigned argc);
 /* Waits for all replies. */
 bool writer_drain(struct writer *w);
-/* Call it if a resumption is needed. It takes the error back once all primaries can write their append-only
- * files again, and returns false if they cannot within the limit. */
+/* Call it if a resumption is needed. It clears the error once all primaries can write their append-only files
+ * again, and returns false if they cannot within the limit. */
 bool writer_await_disks(struct writer *w, int64_t limit_ms);
 /* Like writer_drain, and selects a database for commands that are sent on the shards' links directly. */
 bool writer_select(struct writer *w, int db);
