@@ -25,7 +25,8 @@
 #include <unistd.h>
 
 #define TICK_US 50000
-/* A tick waits so long for the next decision, because one wake-up for both costs less than two. */
+/* A tick may be delayed this long to coincide with the next decision, because one wake-up for both costs less
+ * than two. */
 #define TICK_SLACK_US 5000
 /* Delay of the next tick after a lost connection, to learn quickly whether the server is dead. */
 #define EARLY_TICK_US 1000
@@ -342,7 +343,7 @@ static void on_decision(struct io_timer *timer) {
     if (controller_rests(s->controller)) schedule_tick(s, CONTROLLER_REST_US);
 }
 
-/* A wake-up costs more than all that a tick does at rest. */
+/* While the controller rests, a wake-up costs more than the tick itself. So a turn that runs anyway ticks. */
 static void tick_if_awake(struct service *s) {
     if (!list_empty(&s->context.health_requests)) controller_disturb(s->controller, now_of(s));
     if (controller_rests(s->controller) && io_now_us(s->io) - s->ticked_us >= TICK_US)
@@ -483,7 +484,8 @@ bool service_turn(struct service *s) {
     arm_decision_timer(s);
     io_turn(s->io, -1);
     tick_if_awake(s);
-    /* A rewrite blocks. A failover has just had the state written, and that write shows if the disk hangs. */
+    /* Rewriting the configuration file blocks. A failover has just started a write of the state, so the
+     * rewrite waits for that write, in case the disk hangs. */
     if (s->context.config_dirty || (s->file_lacks_record && !s->store.busy)) {
         s->file_lacks_record = false;
         commands_rewrite_config(&s->context);
@@ -499,7 +501,7 @@ bool service_turn(struct service *s) {
 void service_stop(struct service *s) {
     if (s->stopping) return;
     s->stopping = true;
-    if (s->tick_period_us > TICK_US) schedule_tick(s, TICK_US); /* ticks free what has drained */
+    if (s->tick_period_us > TICK_US) schedule_tick(s, TICK_US); /* ticks free the closed connections */
     clients_close(&s->clients);
     live_view_close(s->view);
     http_server_close(s->metrics.monitoring.http);

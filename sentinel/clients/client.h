@@ -25,14 +25,14 @@ enum client_flag {
     CLIENT_AUTHENTICATED = 1 << 0,     /* has logged in, or needs no login */
     CLIENT_CLOSE_AFTER_REPLY = 1 << 1, /* close once all pending output is sent */
     CLIENT_CLOSED = 1 << 2,
-    CLIENT_CLOGGED = 1 << 3,       /* it has not logged in, and its input waits until its replies have left */
+    CLIENT_CLOGGED = 1 << 3,       /* has not logged in, and its input waits until its replies are sent */
     CLIENT_REPLY_OFF = 1 << 4,     /* CLIENT REPLY OFF */
     CLIENT_REPLY_SKIP = 1 << 5,    /* CLIENT REPLY SKIP: drop the next reply */
     CLIENT_IS_PEER = 1 << 6,       /* another sentinel; exempt from the idle timeout */
     CLIENT_BLOCKED = 1 << 7,       /* waits for the reply to one command; no further command runs meanwhile */
     CLIENT_RUNNING = 1 << 8,       /* one of its commands is on the call stack */
     CLIENT_REDIRECTS = 1 << 9,     /* has sent CLIENT CAPA redirect; only filters look at it */
-    CLIENT_EOF = 1 << 10,          /* it sends nothing more */
+    CLIENT_EOF = 1 << 10,          /* has ended its input */
     CLIENT_READS_RECORD = 1 << 11, /* has sent SENTINEL RECORD */
     CLIENT_LISTS_PROXIES = 1 << 12, /* has sent SENTINEL PROXIES, and so is no proxy */
 };
@@ -52,8 +52,9 @@ struct client {
     struct buf channels, patterns; /* subscriptions, each name ended by a zero byte */
     unsigned channel_count, pattern_count;
     int64_t since_us, active_us;
-    char last[40];                             /* name of the last command */
-    char password_mark[PASSWORD_MARK_LEN + 1]; /* of its login as `default`; "": it has another user */
+    char last[40]; /* name of the last command */
+    /* The mark of the password with which the client has logged in as `default`; "" for another user. */
+    char password_mark[PASSWORD_MARK_LEN + 1];
 };
 
 struct call {

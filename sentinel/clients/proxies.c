@@ -64,8 +64,8 @@ static int compare_ids(const struct connection *a, const struct connection *b) {
                    strlen(INTRODUCTION_PREFIX) + INTRODUCTION_ID_LEN);
 }
 
-/* By address and sign. The newest subscriber comes first, because an older one may be from before a reboot.
- */
+/* Sorts by address, and then by `sign`. The newest subscriber comes first, because an older one may be from
+ * before a reboot. */
 static int compare(const void *one, const void *other) {
     const struct connection *a = one, *b = other;
     int order = strcmp(a->ip, b->ip);

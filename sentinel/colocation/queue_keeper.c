@@ -6,7 +6,8 @@
 #include "sentinel/colocation/queue_rules.h"
 #include <sys/param.h>
 
-/* How long clients may wait for the copy. These leave time for the switch within a proxy's timeout. */
+/* How long clients may wait while a pin's keys are copied. Both limits leave time for the switch within a
+ * proxy's timeout. */
 #define ADD_WAIT_MS    2000
 #define REMOVE_WAIT_MS 3000
 

@@ -10,7 +10,7 @@ bool queue_keeper_is_due(const struct measurement *m, const struct clients *clie
 /* Takes one step in `r`, which equals the controller's record. Returns false if none is due or possible. */
 bool queue_keeper_step(const struct measurement *m, const struct clients *clients, bool may_move,
                        struct record *r, struct buf *why);
-/* Begins to add the pin before the only shard gives slots away, unless the rules are against it. */
+/* Begins to add the pin before the only shard gives slots away, unless queue_rules.h forbids that. */
 bool queue_keeper_pin_early(const struct measurement *m, const struct clients *clients, unsigned queue,
                             struct record *r, struct buf *why);
 

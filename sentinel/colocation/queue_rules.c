@@ -13,7 +13,7 @@
 #define REST_MS_MIN    5000 /* after a removal that has failed */
 #define REST_MS_MAX    3600000
 #define FAILED_REST_MS 600000
-#define ROOM_TO_ADD    ((uint64_t)512 << 20) /* for a backlog */
+#define ROOM_TO_ADD    ((uint64_t)512 << 20) /* free memory for the queue's backlog of jobs */
 
 /* The record's latest change if it is about this pin, or NULL. */
 static const struct pin_change *change_of(const struct record *r, const struct pin *pin) {

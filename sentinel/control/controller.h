@@ -99,7 +99,8 @@ bool controller_is_addressed(const struct controller *c, struct slice message);
 void controller_tick(struct controller *c, int64_t now_us);
 int64_t controller_wakes_at(const struct controller *c);
 /* While all groups are well and nothing changes, the controller rests. It then asks for a tick only after
- * CONTROLLER_REST_US. That is longer than between two heartbeats, so its owner can tick when one arrives. */
+ * CONTROLLER_REST_US. That is longer than the interval of heartbeats, so the owner can tick when a heartbeat
+ * arrives. */
 #define CONTROLLER_REST_US 155000
 bool controller_rests(const struct controller *c);
 /* Ends the rest for a second, because something has happened that a tick may have to follow up. */

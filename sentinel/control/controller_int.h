@@ -107,9 +107,10 @@ struct watched_group {
      * UINT64_MAX. */
     uint64_t votes[RECORD_SENTINELS_MAX];
     struct failover *failover; /* the failover that this sentinel is running, or NULL */
-    uint64_t
-        disk_test_seq; /* the state that this sentinel writes while the primary waits for its disk; 0: none */
-    unsigned streak;   /* number of failovers in quick succession */
+    /* The state_seq that this sentinel stores to test its own disk while the primary waits for a disk; 0:
+     * none. */
+    uint64_t disk_test_seq;
+    unsigned streak;            /* number of failovers in quick succession */
     int64_t backoff_until_us;   /* no failover starts before this time, so a sick group does not churn */
     int64_t peer_wait_until_us; /* until this time, leave the failover to the sentinel that began one */
     bool manual;                /* the failover was requested, so it continues even if the primary is up */

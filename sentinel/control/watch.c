@@ -690,8 +690,8 @@ bool controller_rests(const struct controller *c) {
     return c->swept_at_rest && c->disturbed_us < c->swept_us;
 }
 
-/* Whether all members send heartbeats and have their roles. None may reach its limit of silence during a
- * rest, even if that is longer by a suspension too short to be noticed. */
+/* Whether all members send heartbeats and have their roles. No member may reach its limit of silence during a
+ * rest, even if the rest is prolonged by a suspension too short to be noticed. */
 static bool group_may_rest(const struct controller *c, const struct watched_group *w) {
     if (w->failover || w->fence_epoch > watch_record_group(c, w)->epoch) return false;
     for (unsigned i = 0; i < w->member_count; i++) {

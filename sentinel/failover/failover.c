@@ -330,7 +330,8 @@ static void give_up_handover(struct failover *f, int64_t now_us) {
 static int64_t step_stop_primary(struct failover *f, int64_t now_us) {
     struct failover_member *p = &f->members[f->primary];
     int64_t until_us = f->forced ? f->phase_us + f->forced_stop_us : f->began_us + f->handover_timeout_us;
-    /* It could not store a confirmation either. Soon it has either stored its fence, or counts as down. */
+    /* A primary that waits for its disk could not store a confirmation either. Soon it has either stored its
+     * fence, or counts as down. */
     if (p->awaits_disk && !f->forced) until_us += DISK_HANGS_MS * 1000;
     if (p->state != MEMBER_LEADING ||
         (p->reported && !rule_knows_stream_end(&p->data, f->primary_run))) { /* it died or restarted */

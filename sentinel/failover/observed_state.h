@@ -15,15 +15,15 @@ struct observed_state {
     bool guarded;                /* it supports the GUARD command, so it is a Torc server */
     bool is_replica;             /* the role that it reports, whatever the record says */
     bool busy;                   /* it is running a long command */
-    bool awaits_disk;            /* its replies do, because of an append-only file or a blocked data thread */
-    bool persists;               /* it has an append-only file or save points */
-    bool disk_fails;             /* it rejects writes because of disk errors */
-    bool unhealthy;              /* a real Redis that replies but must be treated as down */
-    bool info_is_stale;          /* a real Redis answered PING; the other fields are from an earlier INFO */
-    bool link_down;              /* a replica whose link to its primary is down */
-    unsigned promised;           /* the fewest replicas that its configuration promises for a write, or 0 */
-    uint64_t epoch;              /* the epoch in which it is primary or replica */
-    uint64_t version;            /* the record version that its acknowledged writes satisfy */
+    bool awaits_disk;   /* its replies wait for the disk, because of the AOF or a blocked data thread */
+    bool persists;      /* it has an append-only file or save points */
+    bool disk_fails;    /* it rejects writes because of disk errors */
+    bool unhealthy;     /* a real Redis that replies but must be treated as down */
+    bool info_is_stale; /* a real Redis answered PING; the other fields are from an earlier INFO */
+    bool link_down;     /* a replica whose link to its primary is down */
+    unsigned promised;  /* the fewest replicas that its configuration promises for a write, or 0 */
+    uint64_t epoch;     /* the epoch in which it is primary or replica */
+    uint64_t version;   /* the record version that its acknowledged writes satisfy */
     uint64_t offset;
     /* For how long it has been waiting for its disk, and its longest wait of the last few seconds. */
     int64_t disk_wait_ms, recent_disk_wait_ms;
@@ -44,9 +44,10 @@ struct member_position {
      * it ever acknowledged. UNCERTAIN: it may have lost some, for example in a restart. */
     enum { DATA_NONE, DATA_COMPLETE, DATA_UNCERTAIN } completeness;
     enum member_past past;
-    bool lacks_past;        /* its release reports none */
-    uint64_t control_bytes; /* at the stream's end, such as PING and messages; they change no data, and are in
-                               no file */
+    bool lacks_past; /* its release reports none */
+    /* The bytes at the replication stream's end that change no data and are in no file, such as PING and
+     * published messages. */
+    uint64_t control_bytes;
 };
 
 /* How the standby's data compares with a candidate that may have lost writes. */

@@ -67,9 +67,9 @@ struct failover {
     unsigned zone_quorum; /* or this many of those that count (rule_zone_quorum); 0: no such shortcut */
     unsigned acks;        /* replicas that an acknowledged write is expected on */
     struct last_heartbeat last;
-    struct member_position stopped_at, reached; /* failover_hold_stop_position */
+    struct member_position stopped_at, reached; /* see failover_hold_stop_position */
     enum failover_hold hold;
-    int64_t boot_wait_us; /* failover_hold_boot_wait_us */
+    int64_t boot_wait_us; /* see failover_hold_boot_wait_us */
     bool has_led;         /* the record names a run, so the primary is a Torc server that has served */
     bool forced;          /* it was started as FAILOVER_FORCED, whatever `kind` is now */
     int64_t configuration_since_us, began_us, phase_us, retry_us, due_us;

@@ -30,7 +30,7 @@ static void add_limit(struct machines *list, const char *host, struct slice info
     list->all[at].limits_bytes = bytes_sum(list->all[at].limits_bytes, limit);
 }
 
-/* Such limits work while the data is small. */
+/* Limits that add up to more than the machine's memory work while the data is small, so this is a notice. */
 static void check_memory(const struct machine *m, struct findings *out) {
     char limits[32], memory[32];
     if (m->memory_bytes == 0 || m->limits_bytes <= m->memory_bytes) return;

@@ -1,4 +1,4 @@
-/* An outage is logged once two looks in a row have found one, and then every minute (see outage_log.h). */
+/* An outage is logged once two checks in a row have found one, and then every minute (see outage_log.h). */
 #include "sentinel/health/outage_log.h"
 
 #define LOOK_US   10000000

@@ -7,7 +7,7 @@
 
 struct outage_log {
     int64_t looked_us, logged_us; /* 0: never */
-    bool had_outage;              /* at the last look */
+    bool had_outage;              /* at the previous check */
 };
 
 void outage_log_tick(struct outage_log *l, const struct health *h); /* call about once a second */

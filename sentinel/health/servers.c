@@ -199,7 +199,8 @@ static bool failover_is_expected(const struct health *h, const struct record_gro
            (h->now_us - lost_us) / 1000 < settings_down_after_ms(primary->group) + FAILOVER_MS;
 }
 
-/* If all members are missing: a primary without a record under a name from the configuration, or NULL. */
+/* If all members are missing, returns a primary that has no record and runs under a host name from the
+ * configuration. Otherwise returns NULL. */
 static const struct server *named_newcomer(const struct health *h, const struct record_group *g) {
     const struct group_settings *settings = settings_find(h->monitored->settings, slice_of(g->name));
     const struct server *found = NULL;
@@ -212,7 +213,7 @@ static const struct server *named_newcomer(const struct health *h, const struct 
     return found;
 }
 
-/* A forced failover needs a member, and an empty server at a new address is none. */
+/* A forced failover needs a member, and an empty server at a new address is not a member. */
 static bool advise_on_newcomer(const struct health *h, const struct record_group *g, struct findings *out) {
     const struct server *s = g->slots || out->has_file ? NULL : named_newcomer(h, g);
     if (s == NULL) return false;

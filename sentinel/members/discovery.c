@@ -12,7 +12,7 @@
 
 #define CHANGE_US  5000000
 #define RECHECK_US 2000000
-#define SEARCH_US  500000 /* between two looks at an address, while a member is missing */
+#define SEARCH_US  500000 /* between two queries of an address, while a member is missing */
 
 /* A pending change that adds or moves a member. It lives until member_change_done. It holds copies,
  * because the server and its group may be freed before then. */
@@ -170,7 +170,7 @@ static void consider_new_server(struct monitored *mon, struct server *s) {
 
 void discovery_consider(struct monitored *mon, struct server *s) {
     if (controller_record(mon->controller)->version == 0 || !server_is_up(s)) return;
-    if (s->commands.reuses_address) return; /* its name may not lead to it */
+    if (s->commands.reuses_address) return; /* the host name may no longer resolve to this address */
     if (server_is_foreign(s, controller_record(mon->controller)->deployment)) {
         if (s->warned_deployment == s->reported_deployment) return;
         s->warned_deployment = s->reported_deployment;

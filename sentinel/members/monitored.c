@@ -53,8 +53,8 @@ static bool has_server_of(const struct group_settings *g, uint64_t deployment) {
     return false;
 }
 
-/* Another deployment may have a remembered address by now. So a name comes before an address, unless that
- * still leads to the same deployment. */
+/* Another deployment may have a remembered address by now. So a host name takes precedence over an IP
+ * address, unless the address still leads to the same deployment. */
 static uint64_t configured_deployment(const struct monitored *mon, const struct group_settings *g) {
     uint64_t last = last_deployment(mon, g);
     if (last && has_server_of(g, last)) return last;

@@ -67,13 +67,13 @@ struct server *monitored_find_at(const struct monitored *mon, const struct group
  * `monitor` line. May return NULL. */
 struct server *monitored_primary(const struct monitored *mon, const struct group_settings *g);
 
-/* Whether the server belongs to another deployment than the record's. Without a record, the group's
- * configured server stands for it, so that a remembered address cannot lead this sentinel elsewhere. */
+/* Whether the server belongs to another deployment than the record's. Without a record, the deployment of the
+ * group's configured server counts, so that a remembered address cannot lead this sentinel elsewhere. */
 bool monitored_is_foreign(const struct monitored *mon, const struct server *s);
 
 /* The IP address in a rewritten `monitor` line may no longer lead to this sentinel's last deployment. A
- * sentinel without a record then gives the name that the line has had some time to answer. Returns that
- * server, or NULL if there is nothing to wait for. */
+ * sentinel without a record then waits a while for an answer from the host name that the line had before.
+ * Returns that server, or NULL if there is nothing to wait for. */
 const struct server *monitored_awaited_name(const struct monitored *mon, const struct group_settings *g);
 
 /* Start and stop monitoring a group's servers. */

@@ -14,7 +14,7 @@
 #include "sentinel/members/monitored.h"
 #include "sentinel/members/survey.h"
 
-/* Follows the monitored servers' `rebuild_obstacle`. */
+/* This advice is appended to `rebuild_obstacle` (monitored.h). */
 #define RECOVERY_ADVICE                                                                                      \
     "Start each missing server with its files. If it runs at another address, run 'torc-ctl recover "        \
     "HOST:PORT' "                                                                                            \

@@ -58,7 +58,8 @@ static void on_error(struct survey *s, struct survey_link *l, struct slice reply
         struct rebuild_report report = report_for(l, REPORT_OLDER);
         rebuild_add_report(&s->rebuild, &report);
     } else if (s->rebuild.generation.counter && l->member[0]) {
-        /* A refused promise. It changes the plan unless the server has promised at another address. */
+        /* The server has refused the promise. That changes the plan, unless it has promised at another
+         * address. */
         struct rebuild_report report = report_for(l, REPORT_EMPTY);
         rebuild_add_report(&s->rebuild, &report);
     } else {

@@ -53,7 +53,8 @@ const struct rebuild_report *rebuild_report_of(const struct rebuild *b, const st
 /* Whether every server of the newest record has promised or, in a survey, has reported. Those of a standby
  * site need not. */
 bool rebuild_is_complete(struct rebuild *b);
-/* Appends a space and a sentence for each of the first few servers that keep it from being complete. */
+/* Appends a space and a sentence for each of the first few servers that keep the rebuild from being
+ * complete. */
 void rebuild_describe_missing(struct rebuild *b, struct buf *out);
 /* Whether the member would be a candidate in the failover that follows the rebuild. */
 bool rebuild_is_candidate(const struct rebuild *b, const struct record_member *m);

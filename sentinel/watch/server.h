@@ -33,7 +33,7 @@ enum server_kind { SERVER_UNKNOWN, SERVER_TORC, SERVER_REDIS };
 struct beat {
     uint64_t seq, epoch, version, offset;
     int64_t turn_ms, disk_wait_ms;
-    bool disk_fails;   /* it answers PING with MISCONF */
+    bool disk_fails;   /* the server answers PING with MISCONF */
     uint64_t promised; /* replicas that its configuration promises for some writes; 0: none, or not sent */
     uint64_t moves;    /* enum move_support */
     bool moves_pins;   /* it can move the keys of a pin */
@@ -100,7 +100,7 @@ struct server {
     int64_t recheck_us;                        /* when discovery asks again whether it is; 0: never */
     bool is_rechecked;
     uint64_t warned_deployment; /* the other deployment that the log has reported for it */
-    int64_t searched_us;        /* when discovery last asked who is at this address */
+    int64_t searched_us;        /* when discovery last asked which server is at this address */
     bool is_located;            /* SENTINEL LOCATE has named this address, which is no member's yet */
     /* GUARD STATUS was answered on the current connection. An address can pass to another server, so the
      * identity is checked again after each connect. */
@@ -115,7 +115,7 @@ struct server {
 
     /* Liveness. Times are on the watch_now_us clock; 0 means never. */
     int64_t ok_us, reply_us; /* last valid reply to PING, or heartbeat; last reply of any kind */
-    int64_t found_us;        /* the same as `ok_us`, but only while it was the member */
+    int64_t found_us;        /* like `ok_us`, but only while the expected member answered */
     int64_t asked_us;        /* send time of the oldest unanswered PING; 0: none */
     int64_t last_ping_us;
     int64_t misconf_us; /* start of the current run of MISCONF replies */
@@ -130,7 +130,8 @@ struct server {
     char ping_error[SERVER_ERROR_MAX], info_error[SERVER_ERROR_MAX], guard_error[SERVER_ERROR_MAX];
     int64_t probed_us; /* when GUARD PROBE was last sent */
     bool probing;      /* its reply is outstanding */
-    /* The longest wait for its disk, by heartbeats or for GUARD PROBE. It is kept for DISK_HANGS_MS. */
+    /* The server's longest wait for its disk, as heartbeats report it or GUARD PROBE shows it. The value is
+     * kept for DISK_HANGS_MS. */
     int64_t recent_disk_wait_ms, recent_disk_wait_us;
 
     int64_t login_tested_us;      /* when AUTH was last repeated on the command connection */
@@ -148,7 +149,8 @@ struct server {
 
     struct beat beat; /* the latest heartbeat; valid while beat_us is not 0 */
     int64_t beat_us;
-    int64_t first_beat_due_us; /* of the process that has accepted a connection; 0: none has */
+    /* The deadline for the first heartbeat, set once the server has accepted a connection; 0 before that. */
+    int64_t first_beat_due_us;
 };
 
 struct server *server_create(struct watch *w, struct group_settings *group, const char *host, uint16_t port);
@@ -163,7 +165,7 @@ void server_move(struct server *s, const char *host, uint16_t port);
 /* Closes all connections; the next tick reopens them with the current credentials. */
 void server_reconnect(struct server *s);
 
-/* Asks again which server this is, and for its INFO. It must be up. */
+/* Asks the server again for its identity and its INFO. The server must be up. */
 void server_identify(struct server *s);
 
 /* Opens connections and sends PING and INFO when due. Call on every tick. */
@@ -177,12 +179,11 @@ static inline bool server_is_member(const struct server *s) {
     if (s->id[0] == '\0' || s->reported_id[0]) return s->id[0] && strcmp(s->reported_id, s->id) == 0;
     return s->kind != SERVER_TORC || !server_is_up(s) || !s->commands.reuses_address;
 }
-/* Whether it is a member that has not answered at its recorded address for a while, so that it may have
- * moved.
- */
+/* Whether the server is a member that has not answered at its recorded address for a while, so that it may
+ * have moved. */
 bool server_is_missing(const struct server *s);
-/* Whether a member runs, and this sentinel is still connecting to it for the first time since either started.
- */
+/* Whether the member accepts connections, but has sent no heartbeat since it or this sentinel started. That
+ * holds only for a limited time. */
 bool server_awaits_first_beat(const struct server *s);
 /* Whether the server is known to belong to another deployment than this one. */
 static inline bool server_is_foreign(const struct server *s, uint64_t deployment) {

@@ -37,7 +37,7 @@ struct known_replica {
     struct known_replica *next;
     char *host; /* owned */
     uint16_t port;
-    bool is_primary; /* a name that leads to the primary, so it is written as the `monitor` line */
+    bool is_primary; /* a host name that resolves to the primary, so it is written as the `monitor` line */
 };
 
 struct group_settings {
@@ -75,7 +75,8 @@ struct settings {
     struct map names; /* the same groups, by name */
     unsigned count;
     char id[SENTINEL_ID_LEN + 1]; /* from `myid`; "" if there is no such line */
-    /* The deployment of this sentinel's last record; 0: unknown. The file has it while a name is kept. */
+    /* The deployment of this sentinel's last record; 0: unknown. The configuration file stores it while that
+     * file keeps a host name. */
     uint64_t deployment;
     char *announce_ip;       /* owned */
     int announce_port;       /* 0: announce the listening port */
