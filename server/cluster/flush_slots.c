@@ -120,7 +120,7 @@ void cmd_trimslots(struct call *call) {
                     served ? "served by this node" : "being moved");
         return;
     }
-    if (history_is_on(call->keyspace)) { /* a rebuild has no slots */
+    if (history_is_on(call->keyspace)) { /* the server that rebuilds a history has no slots */
         SLOT_SET_FOR(slot, &slots) journal_slot(call->keyspace, slot);
         unit_journal_none(call);
     }

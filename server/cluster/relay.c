@@ -23,7 +23,8 @@ struct relay_link {
     struct resp_client *client; /* owned */
     struct slot_map_member to;
     int64_t used_us, failed_us;
-    /* What its server takes. One of 0.3.0 takes no batches, and its downlinks get the copies from the bus. */
+    /* The format that the server accepts. Release 0.3.0 accepts no batches, and its downlinks get the copies
+     * from the bus. */
     enum { TAKES_IDS, TAKES_BATCHES, TAKES_COMMANDS } takes;
 };
 
@@ -198,7 +199,7 @@ static void send_as_commands(struct queue *q, struct relay_link *l) {
     finish_batch(q, true);
 }
 
-/* The proxies may have finished the bundles of this batch, so its messages leave them. */
+/* The proxies may have finished the bundles of this batch, so the messages are resent outside any bundle. */
 static void prepare_resend(struct queue *q) {
     struct relay_entry e;
     struct buf again = {0};
@@ -258,7 +259,8 @@ static const struct slot_map_member *owner_of(const struct relay *r, unsigned sl
     return shard == SLOT_MAP_NONE ? NULL : &r->parts.map->members[r->parts.map->shards[shard].primary];
 }
 
-/* A later message could overtake one whose reply has left. So with `acks`, replies wait for a failover. */
+/* A later message could overtake a message whose reply has been sent. So with `acks`, replies wait long
+ * enough for a failover. */
 static void check_lateness(const struct relay *r, struct queue *q, int64_t late_us) {
     const struct slot_map *map = r->parts.map;
     const struct slot_map_member *owner = owner_of(r, q->slot);

@@ -16,7 +16,8 @@
 #include "server/cluster/bus.h"
 #include "server/pubsub/bundle.h"
 
-#define RELAY_HAS_IDS SLOTS_COUNT /* is added to the slot of a batch, which older servers then refuse */
+/* Added to the slot number of a batch whose entries have ids. Older servers then refuse the batch. */
+#define RELAY_HAS_IDS SLOTS_COUNT
 
 /* All is borrowed. */
 struct relay_parts {

@@ -33,7 +33,7 @@ bool table_compact(struct table *t, size_t *cursor, size_t *budget, table_move_f
     if (*cursor == 0) {
         segvec_compact(&t->buckets);
         if (t->deadlines) deadlines_compact(t->deadlines);
-        /* The loop fetches ahead only for later buckets, and a slot's table has few of those. */
+        /* The loop below prefetches only for later buckets, and a slot's table has few of those. */
         for (size_t i = 1; move && i <= PREFETCH_BUCKETS && i <= t->buckets.count; i++)
             prefetch_items(table_bucket(t, t->buckets.count - i));
     }

@@ -171,7 +171,7 @@ void exec_inner_end_own(struct exec_inner *in) {
     in->cycles = 0; /* no outer command counts them again */
     exec_inner_end(in);
     x->cycles = clock_cycles();
-    x->keyspace->history.fixed_s = 0; /* the clients that it wakes are no part of the unit */
+    x->keyspace->history.fixed_s = 0; /* the clients that the unit wakes do not share its stamp */
     if (waiting_ready(x->keyspace) && !x->yield.suspended) blocking_serve(x);
 }
 

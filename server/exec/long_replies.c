@@ -21,7 +21,8 @@ static bool may_refuse(const struct exec *x, const struct call *call) {
            !(call->flags & CALL_IN_EXEC && x->exec_flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE));
 }
 
-/* A named request has its receipt already. A woken one is still in its former wait. */
+/* A named request is not held, because it has its receipt already. Nor is a request that was woken from a
+ * block, because it is still in its former wait. */
 static bool may_hold(const struct exec *x, const struct call *call) {
     return call->session == x->running && session_uses_headroom(call->session) && !call_is_never_held(call) &&
            call->keyspace->borrowed == NULL && !(call->session->flags & SESSION_NAMED) &&
@@ -58,7 +59,8 @@ static bool may_grow(void *owner, const struct resp_writer *w, size_t len) {
     if (bytes + len <= SHORT_REPLIES_BYTES) return true;
     if (call->flags & CALL_IN_SCRIPT || call->spec->acl & ACL_SCRIPTING)
         return script_reply_may_grow(x, call, bytes, len);
-    /* Woken readers cannot wait, and all run in one turn. So each leaves room for as much again. */
+    /* Woken readers cannot wait, and all run in one turn. So each must leave room for a second reply of its
+     * size. */
     if (call->flags & CALL_AGAIN && replies_pile_up(x->keyspace)) len += bytes;
     return !may_refuse(x, call) || has_room(x, is_repeatable(x, call) ? call->session : NULL, bytes, len);
 }
@@ -114,7 +116,8 @@ static bool keeps_too_many_values(const struct exec *x, const struct call *call)
 }
 
 /* A refusal closes the connection. So a proxy first moves the request off a connection that its clients
- * share. EXEC skips its other commands, and then halts as a whole. `awaited_bytes` is 0 if it cannot wait. */
+ * share. EXEC skips its other commands, and then halts as a whole. `awaited_bytes` is 0 if the request cannot
+ * wait. */
 static void hold_refuse_or_halt(struct exec *x, struct call *call, size_t awaited_bytes) {
     struct session *s = call->session;
     resp_pool_step(s->reply.pool, UINT32_MAX); /* frees the abandoned reply */

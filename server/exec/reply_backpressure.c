@@ -24,13 +24,15 @@
 #include <sys/param.h>
 
 #define PILE_BYTES_MIN ((size_t)8 << 20) /* a nearly full machine may have no headroom at all */
-#define BACKLOG_BYTES  ((size_t)1 << 20) /* to evict, free or release; other requests keep causing less */
-#define MARGIN_REPLIES 2                 /* the margin, in lengths of the reply */
-#define PASSES_MAX     2                 /* of compaction: the one under way, and a whole one */
-#define RESUMED_MS_MAX 1000              /* for which a resumed request keeps its room */
-#define MARGIN_MS_MAX  1000              /* for which the first of the queue waits for its margin */
-#define WAIT_MS_MAX    30000             /* until the last try */
-#define ALL_ROOM       SIZE_MAX          /* as wanted_bytes: the request waits for its last try */
+/* Work to evict, free or release counts only above this size, because other requests keep causing a
+ * little. */
+#define BACKLOG_BYTES  ((size_t)1 << 20)
+#define MARGIN_REPLIES 2        /* the margin, in lengths of the reply */
+#define PASSES_MAX     2        /* of compaction: the one under way, and a whole one */
+#define RESUMED_MS_MAX 1000     /* for which a resumed request keeps its room */
+#define MARGIN_MS_MAX  1000     /* for which the first of the queue waits for its margin */
+#define WAIT_MS_MAX    30000    /* until the last try */
+#define ALL_ROOM       SIZE_MAX /* as wanted_bytes: the request waits for its last try */
 
 /* --- room --- */
 
@@ -40,7 +42,8 @@ bool replies_pile_up(const struct keyspace *ks) {
 
 static void measure(struct reply_backpressure *p) {
     const struct keyspace *ks = p->keyspace;
-    p->resident_bytes = heap_unprepared_bytes(); /* first, because a helper may prepare them meanwhile */
+    /* This is read first, because a helper may make these bytes resident meanwhile. */
+    p->resident_bytes = heap_unprepared_bytes();
     p->resident_bytes += process_anonymous_bytes();
     p->used_bytes = (size_t)ks->account->used;
     p->measured_ms = ks->now_ms;
@@ -64,7 +67,7 @@ static size_t margin_for(const struct reply_backpressure *p, size_t reply_bytes)
     return replies_pile_up(p->keyspace) ? MARGIN_REPLIES * reply_bytes : 0;
 }
 
-/* By the latest measurement. */
+/* Uses the latest measurement of resident memory. */
 static bool fits_with_margin(const struct reply_backpressure *p, size_t reply_bytes, size_t more,
                              size_t margin) {
     return replies_may_grow(p->keyspace, reply_bytes - more, more) &&
@@ -103,7 +106,8 @@ void reply_backpressure_before_copy(struct reply_backpressure *p, size_t bytes) 
     if (!seems_to_fit(p, bytes, bytes)) purge_and_measure(p);
 }
 
-/* Asking also starts that work. Writes could keep compaction busy for good, so its passes are counted. */
+/* Whether eviction, freeing or compaction is still making room. The call also starts that work. Writes could
+ * keep compaction busy for good, so its passes are counted. */
 static bool is_making_room(struct reply_backpressure *p) {
     struct keyspace *ks = p->keyspace;
     evict_ask(ks);

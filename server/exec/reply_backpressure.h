@@ -14,10 +14,10 @@ struct reply_backpressure {
     bool is_busy; /* there may be waiters, or a resumed session */
     /* The session that was resumed last, until its request has run. It gets the room that it waited for. */
     const struct session *resumed;
-    bool is_last_try;                     /* for that request, because no more room can be made */
-    int64_t resumed_ms, resumed_since_ms; /* the end of its wait, and the beginning */
+    bool is_last_try; /* `resumed` runs for the last time, because no more room can be made */
+    int64_t resumed_ms, resumed_since_ms; /* the end and the start of that session's wait */
     int64_t reviewed_ms;
-    int64_t advanced_ms; /* when the first of the queue was last resumed */
+    int64_t advanced_ms; /* when the head of the queue was last resumed */
     uint64_t first_pass; /* of compaction, since the waiting requests last made progress */
     /* The latest measurement of resident memory, and the used memory at that time. */
     int64_t measured_ms;

@@ -15,7 +15,7 @@ static int64_t wall_s(const struct history_window *h) {
     return io_wall_us(h->aof->parts.io) / 1000000;
 }
 
-/* The files make up the data in memory. */
+/* Whether the append-only file holds the data that is in memory. */
 static bool has_files(const struct history_window *h) {
     return h->aof->state == AOF_ON && h->aof->published && !h->aof->parts.persist->loading &&
            !h->aof->parts.persist->data_dropped;
@@ -56,8 +56,9 @@ void history_window_raise_floor(struct history_window *h) {
     if (h->seconds && may_write(h)) stamp(h, true);
 }
 
-/* While the wall clock was behind, its stamps have made all moments from there on unsure. If it jumps back to
- * the right time, it has not passed through most of those. */
+/* While the wall clock was behind, the stamps have marked all moments from its time on as unsure. If the
+ * clock then jumps forward to the right time, it has skipped most of those moments, and they are sure
+ * again. */
 static void notice_correction(struct history_window *h) {
     const struct moment_range *unsure = &h->timelines.unsure;
     int64_t lead_s = wall_s(h) - io_now_us(h->aof->parts.io) / 1000000, jump_s = lead_s - h->wall_lead_s;
@@ -95,9 +96,10 @@ static void note_written(struct history_window *h) {
     if (j->written == j->appended) h->written_floor_s = h->next_floor_s;
 }
 
-/* The files of a former primary can end with writes that its shard has dropped. Unrelated data replaces that
- * of a server without sentinels as a restore does, whereas a member's past before it joined is not its
- * shard's. */
+/* Returns the last moment that the replaced files can rebuild. The files of a former primary can end with
+ * writes that its shard has dropped, so only the shared timelines count. If none is shared, a server without
+ * sentinels keeps its history, as after a restore. A member does not, because its data from before it joined
+ * is not its shard's. */
 static int64_t end_files(void *owner) {
     const struct history_window *h = owner;
     int64_t shared_s = timeline_list_shared_end(&h->filed, &h->timelines.list);
@@ -116,7 +118,7 @@ static void find_moments(const struct history_window *h, struct moments *out) {
     timelines_limit(&h->timelines, out);
 }
 
-/* --- what goes --- */
+/* --- deleting old files --- */
 
 /* After a reset, the current files have stamps that are ahead of the new ones. Only a new base ends that. */
 static void begin_after_reset(struct history_window *h) {
@@ -275,7 +277,7 @@ static void bind_commands(void *self, struct exec *exec) {
     exec_bind(exec, history_bindings, self);
 }
 
-/* Without the option, it removes what an earlier use has left. */
+/* With the option off, the module still runs until it has removed what an earlier use has left. */
 static bool is_in_use(void *self) {
     const struct history_window *h = self;
     const struct timeline *last = timelines_last(&h->timelines);

@@ -25,8 +25,8 @@ static bool is_being_read(const struct history_retention *r, int base) {
            io_now_us(r->aof->parts.io) - r->read_us < READ_PAUSE_US;
 }
 
-/* A server that restarts more often than the window never waits that long. But if a file is due that is a
- * whole window newer than the oldest one, no single jump explains the age of the oldest. */
+/* A server that restarts more often than once per window would never finish that wait. But if a due file is a
+ * whole window newer than the oldest file, no single jump of the clock explains the oldest file's age. */
 static bool is_surely_old(const struct aof_manifest *m, int64_t window_s, int64_t due_s) {
     int64_t later_s = aof_manifest_kept_end(m, 0) + window_s;
     for (int base = 0; base < m->kept_count; base = aof_manifest_next_kept(m, base))

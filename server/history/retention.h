@@ -6,7 +6,8 @@
 
 struct history_retention {
     struct aof *aof; /* borrowed */
-    /* While the oldest file is overdue: from when on the wall clock is believed. 0: no file is overdue. */
+    /* While the oldest file is overdue: the time from which the wall clock is trusted. 0: no file is
+     * overdue. */
     int64_t trusts_clock_us;
     /* The base that torc-ctl has read last, and when it last read any file. */
     int64_t read_since_s, read_us;

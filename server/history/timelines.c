@@ -78,8 +78,9 @@ static void apply_stamp(struct timelines *t, const struct history_stamp *stamp) 
     if (stamp->at_s - stamp->wall_s > HISTORY_LEAD_MAX_S) add_unsure(t, stamp->wall_s + 1, stamp->at_s);
 }
 
-/* How many timelines no kept file can need. One from before the window stays, so that the list covers all of
- * it. The clock may have jumped, so the window counts back from a timeline that seems to be before it. */
+/* The number of oldest timelines that no kept file can need. One timeline from before the window stays, so
+ * that the list covers the whole window. The clock may have jumped, so the window is counted back from a
+ * timeline that seems to be before it. */
 static size_t count_old(const struct timelines *t, int64_t now_s) {
     const struct timeline_list *list = &t->list;
     size_t count = list->count;
@@ -179,7 +180,8 @@ static void journal(struct timelines *t, struct buf *text) {
     buf_deinit(text);
 }
 
-/* Redis and older releases stamp nothing. Without a stream, the manifest tells of them (aof_manifest.h). */
+/* Redis and older releases stamp nothing. Without a replication stream, only the manifest shows that they
+ * have written (aof_manifest.h). */
 static bool has_only_stamped_writes(const struct timelines *t) {
     if (timelines_last(t)->has_ended) return false;
     return t->is_own || !t->stream->active ||

@@ -36,7 +36,7 @@ struct timelines {
 
     struct timeline_list list;
     struct moment_range unsure;   /* {0, 0}: none */
-    struct history_stamp written; /* by this server, with `is_own` */
+    struct history_stamp written; /* the latest stamp that this server has written; valid with `is_own` */
     bool is_own;                  /* this server has stamped every record since the last timeline began */
     bool is_live;                 /* the latest stamp came from a primary, and not from a file */
     int64_t reset_s;              /* the highest stamp before a `reset`. The files may still have it */
@@ -54,8 +54,9 @@ bool timelines_are_current(const struct timelines *t);
 
 /* For a primary, outside a transaction: journals a stamp unless the latest one still holds. */
 void timelines_stamp(struct timelines *t, bool raises_floor);
-void timelines_end(struct timelines *t);                        /* does nothing if the last one has ended */
-void timelines_make_sure(struct timelines *t, int64_t first_s); /* for a primary, too */
+void timelines_end(struct timelines *t); /* does nothing if the last timeline has ended */
+/* Also for a primary: journals `sure <first_s>`. */
+void timelines_make_sure(struct timelines *t, int64_t first_s);
 /* When the history was last turned on; 0: never. */
 int64_t timelines_began_s(const struct timelines *t);
 

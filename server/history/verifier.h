@@ -8,7 +8,7 @@ struct verifier_job;
 
 struct history_verifier {
     struct aof *aof;          /* borrowed */
-    struct verifier_job *job; /* owned; NULL unless it is out */
+    struct verifier_job *job; /* owned; NULL unless a step is running */
     int64_t due_us;
     /* Where the next step begins: */
     struct buf name; /* empty: at the oldest file */

@@ -9,7 +9,7 @@
 struct keytable {
     struct table table; /* its index of deadlines is owned here, and there from the first deadline on */
     int walk_db;        /* the database's number when the walk under way began */
-    uint32_t walk_stop; /* its place in that walk, if it has one */
+    uint32_t walk_stop; /* the table's position in that walk, if it has one */
     uint16_t slot;      /* 0 without slots */
     uint16_t position;  /* in the lists of the slot index */
     struct key_counts sums;
@@ -19,7 +19,7 @@ struct keytable {
 extern const struct keytable keytable_none;
 
 void keytable_init(struct keytable *kt, const struct hash_secret *secret); /* borrows the secret */
-/* Makes it empty, after a copy of the struct has taken over its contents. */
+/* Makes the table empty, after a copy of the struct has taken over its contents. */
 void keytable_forget(struct keytable *kt);
 /* What a table and its entries take, when one of these takes so much on average. */
 size_t keytable_bytes(const struct keytable *kt, size_t entry_bytes);

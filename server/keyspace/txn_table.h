@@ -27,8 +27,8 @@ struct txn_record {
     enum txn_record_kind kind;
     bool journaled;    /* false: a lock in memory only, which ends with this server's role as primary */
     int64_t since_ms;  /* when this process wrote, replayed or loaded it */
-    int64_t worked_ms; /* its age at the latest sign that its transaction is at work */
-    int64_t stamp_s;   /* history_clock.latest_s then; its transaction gets no lower one */
+    int64_t worked_ms; /* the lock's age at its transaction's latest sign of progress */
+    int64_t stamp_s;   /* history_clock.latest_s at since_ms; the transaction gets no lower stamp */
     struct slice id, payload;
     size_t key_count; /* 0 in a commit record */
     struct txn_key keys[];

@@ -41,7 +41,7 @@ struct loop {
         unread_us; /* the thread's CPU time when it was last read; the most that it has used since */
     int64_t ended_us, began_us; /* the turn before this one, and this one */
     int64_t io_us;              /* CPU time that io_turn took before it, where that is much */
-    int64_t io_us_max;          /* the most that it can have taken */
+    int64_t io_us_max;          /* the most CPU time that io_turn can have taken */
     bool io_alone;              /* that was so long that the turn ends with it */
     bool over;                  /* the turn is late: its next stage is the next turn's first */
     enum loop_stage first;      /* with which the turn begins, or the next one if this is over */
@@ -64,7 +64,7 @@ struct loop {
 
 void loop_init(struct loop *loop, struct keyspace *ks, struct exec *exec, struct run_samples *samples,
                bool measured);
-/* The percentage of the time for background work that asks for `percent` of what the thread may use. */
+/* The percentage of real time for background work that asks for `percent` of the thread's CPU quota. */
 int loop_share_percent(const struct loop *loop, int percent);
 /* After io_turn returned, and right before it is called again. */
 void loop_turn_begin(struct loop *loop, const struct io *io);

@@ -11,7 +11,7 @@ struct client_identity {
     uint32_t caller_token; /* of the request under way; 0: none */
     /* See proxies.h. */
     struct proxy *proxy;   /* borrowed; NULL: it is no proxy's connection, and the rest is unused */
-    struct client *client; /* whose identity this is */
+    struct client *client; /* the owner of this identity */
     struct link in_proxy;
     int64_t pinged_us;
     bool has_health_checks;

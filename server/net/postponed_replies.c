@@ -23,7 +23,7 @@ struct needs {
 struct span {
     size_t start, end; /* offsets in the turn's output */
     struct needs needs;
-    uint64_t read; /* the number of its request if that has changed nothing (numbered.h), or 0 */
+    uint64_t read; /* the request's number if it has changed nothing (numbered.h), or 0 */
 };
 
 struct postponed_reply {

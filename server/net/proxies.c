@@ -1,7 +1,8 @@
 /* See proxies.h.
  *
- * A missing health check proves nothing, because its interval is the proxy's option. Only a question without
- * an answer does. Its time is counted in looks, so a stall of this server does not use it up. */
+ * A missing health check proves nothing, because its interval is the proxy's option. So the server asks the
+ * proxy for a PING, and only a missing answer counts. The time for the answer is counted in runs of a timer
+ * (`looks`), so a stall of this server does not use it up. */
 #include "server/net/proxies.h"
 #include "common/base/mem.h"
 #include "common/protocol/verbs.h"
@@ -15,7 +16,7 @@
 #define LOOK_THAT_ENDS 4
 #define ID_BYTES_MAX   32
 
-/* Release 0.6.0 answers no question. But it closes a connection that announces a reply which it has not
+/* Release 0.6.0 does not answer PUSH_PING. But it closes a connection that announces a reply which it has not
  * asked for, and its receipts then recover the requests. */
 #define PUSH_THAT_CLOSES PUSH_DUE ":-1\r\n"
 
@@ -23,10 +24,11 @@ struct proxy {
     struct net *net;
     struct link members; /* of struct client_identity */
     struct io_timer timer;
-    unsigned looks;       /* since it is overdue */
-    size_t transit_bytes; /* at the latest look */
+    unsigned looks;       /* runs of `timer` since the health check became overdue */
+    size_t transit_bytes; /* at the latest run of `timer` */
     bool has_id, is_silent;
-    bool has_closed; /* a connection in order since it is overdue, so its machine has not restarted */
+    /* The overdue proxy has closed a connection in an orderly way, so its machine has not restarted. */
+    bool has_closed;
     size_t name_len;
     char name[1 + ID_BYTES_MAX];
 };
@@ -76,8 +78,8 @@ static void hear(struct proxy *p) {
     log_notice(p->net->log, "The proxy at %s answers again", address_of(p, address));
 }
 
-/* The proxy may have given these connections up unnoticed, and each would take an element once it is heard
- * again. A proxy that still wants them repeats their commands, so no client notices. */
+/* The proxy may have abandoned these connections unnoticed, and each blocked pop would take an element once
+ * the proxy is heard again. A proxy that still needs the commands repeats them, so no client notices. */
 static void close_blocked(struct proxy *p) {
     MEMBER_EACH(m, p) {
         const struct session *s = &m->client->session;
@@ -86,18 +88,19 @@ static void close_blocked(struct proxy *p) {
     }
 }
 
-/* --- the question --- */
+/* --- asking for a PING --- */
 
 static void ask(const struct proxy *p, struct client *c) {
     struct session *s = &c->session;
-    if (s->flags & SESSION_HALTED) return; /* it owes VERB_RESUME */
+    if (s->flags & SESSION_HALTED) return; /* the proxy owes VERB_RESUME */
     struct slice push = p->has_id ? SLICE(PUSH_PING) : SLICE(PUSH_THAT_CLOSES);
     resp_raw(&s->reply, push.ptr, push.len);
     if (!p->has_id) s->flags |= SESSION_HALTED;
     client_output_ready(c);
 }
 
-/* A proxy sends no health check while its last one is unanswered, and a question would wait too. */
+/* A proxy sends no health check while its last one is unanswered, and the PING that it is asked for would
+ * wait too. */
 static bool waits_for_server(const struct client *c) {
     return c->session.wait || c->marks || list_linked(&c->input);
 }
@@ -139,13 +142,13 @@ void proxies_note_input(struct client *c) {
     hear(proxy_of(c));
 }
 
-/* That is no sign of life: the connections of a killed proxy close one by one. */
+/* A close is no sign of life: the connections of a killed proxy close one by one. */
 void proxies_note_close(struct client *c) {
     proxy_of(c)->has_closed = true;
 }
 
-/* A question costs release 0.6.0 a connection. So that is watched only if it has receipts, and if its checks
- * are too frequent for a healthy proxy to be asked. */
+/* Asking costs a proxy of release 0.6.0 a connection (PUSH_THAT_CLOSES). So such a proxy is watched only if
+ * it has receipts, and if its health checks are so frequent that it is never asked while it is healthy. */
 void proxies_note_ping(struct client *c) {
     struct client_identity *m = c->identity;
     struct proxy *p = proxy_of(c);

@@ -65,8 +65,8 @@ void claim_after_snapshot(struct persist *p, bool is_saved) {
 
 /* --- a second server --- */
 
-/* A holder with this server's port is its predecessor, which is still stopping or runs in another container.
- * Serving beside that one would use outdated data. `why` ends with the holder. */
+/* A lock holder with this server's port is its predecessor, which is still stopping or runs in another
+ * container. Serving beside it would use outdated data. `why` ends with a description of the holder. */
 static bool replaces_holder(const struct persist *p, struct buf *why) {
     char port[32];
     snprintf(port, sizeof(port), ", port %d)", p->port);
@@ -98,7 +98,8 @@ static bool keep_newer_snapshot(struct persist *p, const char *own_path, const s
     return error == 0;
 }
 
-/* CONFIG REWRITE stores a second server's own name. Its file is gone once it has taken over the usual one. */
+/* CONFIG REWRITE stores a second server's own file name. That file is gone once the server has taken over the
+ * usual name. */
 static void forget_former_name(struct persist *p, const char *prefix) {
     struct slice name = slice_of(p->conf.dbfilename);
     char *path = persist_file_path(p);
@@ -150,7 +151,7 @@ bool claim_at_start(struct persist *p) {
 
 static bool has_own_name(const struct persist *p) {
     char *path = persist_file_path(p);
-    bool has = strcmp(path, p->second.own_path) == 0; /* CONFIG SET may have chosen another */
+    bool has = strcmp(path, p->second.own_path) == 0; /* CONFIG SET may have chosen another name */
     mem_free(path);
     return has;
 }

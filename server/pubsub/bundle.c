@@ -220,7 +220,8 @@ static struct relay_entry entry_of(const struct pubsub *ps, const struct publica
     return e;
 }
 
-/* For a message that leaves later than its request's writes. Proxies report their counts to every server. */
+/* For a message that is relayed later than its request's writes are journaled. `receivers` is known here,
+ * because proxies report their subscriber counts to every server. */
 static void journal_unrelayed(struct pubsub *ps, struct publication *p, size_t receivers) {
     p->id = tail_identify(ps, p->channel, p->text);
     p->is_journaled = (receivers || ps->silent_sessions) && ps->ordered_downlinks.count;

@@ -64,7 +64,8 @@ struct bundle_cluster {
 void bundles_start(struct pubsub *ps, const struct bundle_cluster *cluster);
 /* Publishes what another server has forwarded: at least a channel and a message. Returns the receivers. */
 size_t bundle_deliver(struct pubsub *ps, const struct slice *words, int count);
-/* At the end of the relay. The reply to `sender`, which may be NULL, waits as that to a PUBLISH does. */
+/* Delivers an entry that has arrived through the relay. The reply to `sender`, which may be NULL, waits as
+ * the reply to a PUBLISH does. */
 void bundle_take_entry(struct pubsub *ps, const struct relay_entry *e, struct session *sender);
 void bundles_end_turn(struct pubsub *ps);                        /* before replies leave */
 bool bundles_add_downlink(struct pubsub *ps, struct call *call); /* answers VERB_BUNDLES, or returns false */

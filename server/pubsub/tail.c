@@ -25,9 +25,9 @@
 #define UNRELAYED_BYTES_MAX ((size_t)64 << 20)
 #define NUMBER_MAX          ((uint64_t)1 << 62)
 
-/* A term starts at its time, but at least this far above the last known number, which may not be the
- * predecessor's last. The distance is less than a restart takes, or two terms could start from one file's
- * number. */
+/* A term's first number follows from its start time, but is at least TERM_DISTANCE above the last known
+ * number, which may not be the predecessor's last. The distance corresponds to less time than a restart
+ * takes. Otherwise two terms could start from one file's number. */
 #define NUMBERS_PER_MS ((uint64_t)1 << 20)
 #define TERM_DISTANCE  ((uint64_t)1 << 24)
 
@@ -53,7 +53,7 @@ static struct slice key_of(const uint64_t *id) {
 
 /* --- memory --- */
 
-/* The tail lasts only for a while, and must not cost any key its place. */
+/* The tail lasts only for a while, so its memory must not cause evictions. */
 static void exempt(struct pubsub *ps) {
     struct tail *t = &ps->tail;
     size_t bytes = t->closed_bytes + t->newest.cap + t->unrelayed_bytes;
@@ -178,14 +178,15 @@ static void load(void *pubsub, struct slice text) {
     exempt(ps);
 }
 
-/* A file of release 0.6.0 has messages too. It never learns that they were relayed, so they are left out. */
+/* A file of release 0.6.0 has messages too. Such a file does not record that they were relayed, so they are
+ * left out. */
 static void replay(void *pubsub, struct slice text, bool from_primary) {
     if (from_primary || (text.len && text.ptr[0] == 'G')) load(pubsub, text);
 }
 
 static void announce(struct pubsub *ps);
 
-/* The downlinks that are here get a position above the gap, since this snapshot may be the last. */
+/* The connected downlinks get a position above the gap, since this snapshot may be the last. */
 static void each(void *pubsub, state_visitor *visit, void *arg) {
     const struct tail *t = &((struct pubsub *)pubsub)->tail;
     struct buf text = {0};
@@ -222,7 +223,8 @@ static void announce_to(struct pubsub *ps, struct ordered_downlink *d) {
     pubsub_push(d->session, NULL, &ps->tail.push);
 }
 
-/* Without this, a downlink that wants none of the latest messages would seem to have missed them. */
+/* Sends the downlinks their positions. Otherwise a downlink that wants none of the latest messages would seem
+ * to have missed them. */
 static void announce(struct pubsub *ps) {
     const struct session *running = exec_running_session(ps->exec);
     struct slice key;
@@ -404,7 +406,7 @@ static void put_message(struct pubsub *ps, struct publication *p) {
     ps->tail.unannounced_bytes += record->len;
 }
 
-/* The downlinks that are here get a position above the gap, so it concerns only the others. */
+/* The connected downlinks get a position above the gap, so the gap concerns only other downlinks. */
 static void skip_message(struct pubsub *ps, struct publication *p) {
     struct tail *t = &ps->tail;
     if (t->grace_seconds)
@@ -484,8 +486,8 @@ static void finish_turn(void *pubsub, struct loop *loop) {
         release_replies(ps);
 }
 
-/* An announcement wakes every proxy, which then tells the replicas. One for each part of the tail is enough,
- * because only whole parts are dropped. */
+/* An announcement wakes every proxy, which then tells the replicas. One announcement for each part of the
+ * tail is enough, because only whole parts are dropped. */
 static void on_second(void *pubsub, struct loop *loop) {
     struct tail *t = &((struct pubsub *)pubsub)->tail;
     t->grace_seconds -= t->grace_seconds != 0;

@@ -27,7 +27,8 @@ struct tail_parts {
     void *owner;
     bool (*is_primary)(void *owner); /* of a group that sentinels manage */
     uint64_t (*stream_offset)(void *owner);
-    /* The offset that `acks` replicas have, or UINT64_MAX if too few answer. Asks them for `wanted`. */
+    /* The offset that `acks` replicas have, or UINT64_MAX if too few answer. Asks them to acknowledge
+     * `wanted`. */
     uint64_t (*replicated_offset)(void *owner, uint64_t wanted);
 };
 
@@ -36,16 +37,16 @@ struct tail {
     struct tail_parts parts;
     struct link closed; /* of struct tail_part, oldest first */
     size_t closed_bytes;
-    struct buf newest; /* its latest records, each after its length */
+    struct buf newest; /* the records of the part that is still open, each after its length */
     size_t booked_bytes;
     uint64_t next, complete_from, journaled_until;
     struct rng ids; /* not the keyspace's generator, whose draws a transaction across shards repeats */
 
     /* Of the current term: */
     uint64_t term_start;     /* 0: this server is not the primary */
-    unsigned grace_seconds;  /* for which it keeps messages without a subscriber, as downlinks may follow */
-    bool may_lack_downlinks; /* so a message without a subscriber may be a gap for some proxy, */
-    bool has_journaled_gap;  /* which the journal says once */
+    unsigned grace_seconds;  /* for this long, messages without a subscriber are kept for late downlinks */
+    bool may_lack_downlinks; /* a message without a subscriber may then be a gap for some proxy */
+    bool has_journaled_gap;  /* that gap is journaled only once */
     size_t unannounced_bytes;
 
     /* Messages whose relay has not finished at the primary. Only its successor has any. */
@@ -54,12 +55,12 @@ struct tail {
     size_t unrelayed_bytes;
     struct buf relayed_ids; /* for the next record */
 
-    /* The latest request that has published: its place, and the hash of its name. */
+    /* The latest request that has published: its session and number, and the hash of its name. */
     uint64_t session_id, number, request;
     uint64_t first_hash; /* of its first message; the map counts the hashes of the later ones */
     struct map later_hashes;
 
-    uint64_t wait_base, awaited; /* a position on the line of messages is the base plus a stream offset */
+    uint64_t wait_base, awaited; /* a position on MESSAGES_LINE is wait_base plus a stream offset */
     struct buf record, push;     /* scratch space */
 };
 
@@ -75,7 +76,7 @@ void tail_note_relayed(struct pubsub *ps, const struct relay_entry *e);
 /* Makes the session's reply wait until `acks` replicas have the messages that are journaled so far. */
 void tail_await_replicas(struct pubsub *ps, struct session *s);
 
-/* The owner of both is the pubsub. The module must precede that of replication. */
+/* The owner of both is the struct pubsub. The module must precede the replication module. */
 extern const struct state_kind tail_state;
 extern const struct module tail_module;
 

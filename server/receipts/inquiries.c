@@ -70,7 +70,8 @@ static bool take_received(struct inquiries *q, struct call *call) {
     if (q->table.bytes == bytes || !n->sender->is_data || ks->follows || ks->frozen ||
         exec_has_yielded(q->exec))
         return true;
-    /* The replicas and a restart free that memory too, even if no write follows. */
+    /* The change is journaled now, so that the replicas and a restart free that memory even if no write
+     * follows. */
     receipt_table_mention(&q->table, n->sender, is_for_file);
     numbered_end_run(&q->table);
     return true;
@@ -91,7 +92,7 @@ static bool take_repeat(struct call *call) {
     return true;
 }
 
-/* Once a connection is numbered, no right and no gate may refuse these: a request would run twice. */
+/* Once a connection is numbered, no right and no gate may refuse these verbs: a request would run twice. */
 struct exec_verdict inquiries_take_verb(struct inquiries *q, struct call *call) {
     bool is_valid, is_sender = false;
     if (verb_is(call->argv, call->argc, VERB_RECEIVED))

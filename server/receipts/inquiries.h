@@ -28,12 +28,13 @@ void inquiries_tick(struct inquiries *q);
 
 /* For a hook that comes before rights and gates: takes all verbs but VERB_OUTCOME. */
 struct exec_verdict inquiries_take_verb(struct inquiries *q, struct call *call);
-/* Answers VERB_OUTCOME, or returns false for an invalid one. Only a primary with a lease `may_write`. */
+/* Answers VERB_OUTCOME, or returns false if the request is invalid. `may_write` is true only for a primary
+ * with a lease. */
 bool inquiries_answer(struct inquiries *q, struct call *call, bool may_write);
 
 /* Whether the user of this CLIENT CAPA may make the server keep receipts and fences. */
 bool inquiries_come_from_proxy(const struct inquiries *q, const struct call *call);
-/* Whether a fence can be written now. If not, it has replied. */
+/* Whether a fence can be written now. If not, the call has been answered. */
 bool inquiries_may_fence(struct inquiries *q, struct call *call, bool may_write);
 /* Makes the session's reply wait until the fence of `sender`, which was just journaled, is safe. */
 void inquiries_await_fence(struct inquiries *q, struct session *s, struct slice sender);

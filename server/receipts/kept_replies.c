@@ -12,7 +12,7 @@
 
 #define NAME_BYTES      8
 #define NAMES_MARK      '#'
-#define REPEATS_MARK    '!' /* instead, if any of the requests has been sent before */
+#define REPEATS_MARK    '!' /* replaces NAMES_MARK if any of the requests has been sent before */
 #define ID_MARK         'r'
 #define TABLE_BYTES_MAX ((size_t)16 << 20) /* reached only while a batch is stuck, or by an older release */
 #define TICK_DROPS_MAX  4096
@@ -150,8 +150,8 @@ static bool has_any_name(const struct kept_entry *e, struct slice names) {
     return false;
 }
 
-/* The same coordinator has its receipts. It repeats a request only if it left that out of the earlier batch.
- */
+/* Batches of the same coordinator do not count. That coordinator still has its receipts, and repeats a
+ * request only if it left the request out of the earlier batch. */
 bool kept_replies_have_applied(const struct kept_replies *all, struct slice id, struct slice names) {
     if (names.len == 0 || names.ptr[0] != REPEATS_MARK) return false;
     LIST_EACH(const struct kept_entry, e, &all->by_age, by_age) {

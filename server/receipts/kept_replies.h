@@ -29,7 +29,7 @@ extern const struct state_kind kept_replies_state;
 /* Call it before data is loaded. */
 void kept_replies_init(struct kept_replies *all, struct keyspace *ks, struct io *io);
 void kept_replies_deinit(struct kept_replies *all);
-/* Drops old entries. No later batch follows the last ones of a coordinator. */
+/* Drops old entries. A coordinator's last batches need this, because no later batch drops their entries. */
 void kept_replies_tick(struct kept_replies *all);
 
 /* For a coordinator: completes an id, so that it asks the participants to keep their replies. */
@@ -39,7 +39,7 @@ bool kept_replies_are_wanted(struct slice id);
 /* For a coordinator: appends a name to `names`. They form the first token among the watchers of a PREPARE,
  * which older releases take for that of another shard. */
 void kept_replies_put_name(struct buf *names, const struct request_name *name);
-/* Takes that token off `watchers`. It is empty if there is none. */
+/* Takes that token off `watchers`, and returns it. The result is empty if there is no such token. */
 struct slice kept_replies_take_names(struct slice *watchers);
 /* Whether the batch `id` repeats a request that was applied here for another coordinator. */
 bool kept_replies_have_applied(const struct kept_replies *all, struct slice id, struct slice names);
@@ -48,7 +48,7 @@ bool kept_replies_have_applied(const struct kept_replies *all, struct slice id, 
  * RECEIPT_BYTES_MAX are left out. The caller ends the unit. */
 void kept_replies_write(struct kept_replies *all, struct slice id, struct slice names, struct slice body,
                         bool takes_data);
-/* Empty if it is not kept. */
+/* Returns the batch's replies, or an empty slice if they are not kept. */
 struct slice kept_replies_find(const struct kept_replies *all, struct slice id);
 
 #endif

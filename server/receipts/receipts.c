@@ -238,7 +238,7 @@ static struct exec_verdict take_name(void *receipts, struct call *call) {
     if (!parse_name(call->argv[3], &name)) return exec_refusal("ERR A name is a sender and a number above 0");
     resp_ok(call->reply);
     if (!inquiries_come_from_proxy(r->inquiries, call))
-        return EXEC_TAKE; /* nor could it ask for the receipt */
+        return EXEC_TAKE; /* this client could not ask for the receipt either */
     struct request_name *kept = map_get(&r->names, id_of(s));
     if (kept == NULL) map_put(&r->names, id_of(s), kept = mem_alloc(sizeof(*kept)));
     *kept = name;
@@ -304,7 +304,7 @@ static struct exec_verdict run_named(void *receipts, struct call *call) {
     if (receipts_is_fenced(r, &name)) return exec_refusal(RECEIPT_FENCED_ERROR);
     struct resp_mark mark = resp_mark(call->reply);
     uint64_t dirty = ks->dirty;
-    numbered_end_run(&r->inquiries->table); /* the write of a numbered session may have woken it */
+    numbered_end_run(&r->inquiries->table); /* a numbered session's write may have woken this request */
     unit_enclose_begin(ks);
     exec_run(r->exec, call);
     bool wrote = ks->unit.enclosure_is_open || ks->dirty != dirty;

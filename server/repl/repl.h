@@ -69,7 +69,7 @@ struct repl {
     uint64_t backlog_kept;                 /* repl_backlog_kept of `conf`, for the output limit */
     struct io_timer second;
     int64_t pinged_us;
-    uint64_t noted_offset; /* the append-only file knows that the stream has come this far */
+    uint64_t noted_offset; /* the latest stream offset that the append-only file has recorded */
     uint64_t durable_position, durable_offset; /* pairs of journal position and stream offset */
     uint64_t marked_position, marked_offset;
 };

@@ -157,7 +157,8 @@ void announcer_init(struct announcer *b, const struct announcer_parts *parts) {
 
 void announcer_choose_primary(struct announcer *b, struct durable_state *next) {
     const struct conf_primary *configured = &b->parts.link->conf->primary;
-    /* A primary's CONFIG REWRITE removes the line. On another server, only the operator can have done so. */
+    /* A primary's CONFIG REWRITE removes the `replicaof` line. On another server, only the operator can have
+     * done so. */
     if (configured->host == NULL && next->primary_epoch == 0) next->primary_name[0] = '\0';
     if (configured->host == NULL && next->primary_name[0] == '\0') return;
     if (configured->host && lookup_is_name(configured->host)) {

@@ -22,8 +22,8 @@ static bool has_primary_role(const struct guard *g) {
     return guard_is_primary(g) || guard_state_is_fenced_primary(g->state);
 }
 
-/* Decides when the failure is first met. The answer then lasts until a tick or a new role, so the gates that
- * pass a write and the hook that holds it agree. */
+/* Decides once, at the first call during a failure of the disk. The answer then lasts until a tick or a new
+ * role, so the gates that pass a write and the hook that holds it agree. */
 static bool expects_failover(void *guard) {
     struct guard *g = guard;
     struct disk_failure *f = &g->disk_failure;
@@ -53,7 +53,7 @@ void disk_failure_tick(struct guard *g) {
     BOARD_PUT(g->heartbeat.board.disk_fails, fails);
     if (!fails) *f = (struct disk_failure){0};
     if (!fails || !expects_failover(g) || io_now_us(g->parts.io) < f->until_us) return;
-    /* Without a lease it may have been replaced, and be unable to store its new role. */
+    /* A primary without a lease may have been replaced, and be unable to store its new role. */
     if (g->state == GUARD_PRIMARY)
         f->pauses = false;
     else

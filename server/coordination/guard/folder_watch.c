@@ -7,7 +7,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#define TICK_US_MAX       1000000 /* the loop has stood still for the rest of a longer tick */
+#define TICK_US_MAX       1000000 /* the most that one tick counts; beyond it, the loop itself has stalled */
 #define SAMPLE_US         1000000 /* while the thread is not blocked */
 #define SLOW_BYTES_PER_US 32 /* for an operation's own bytes, because not every device counts its writes */
 #define PROGRESS_BYTES    (256 << 10) /* the smallest step of a snapshot; a device that only trickles hangs */
@@ -19,8 +19,8 @@ struct operation {
     int64_t bytes;
 };
 
-/* Returns the wait in milliseconds. Progress takes it back only to DISK_SUSPECT_MS, so the sentinels still
- * know that the disk is slow, and allow for that in a handover. */
+/* Returns the wait in milliseconds. Progress of the device lowers the wait only to DISK_SUSPECT_MS, so the
+ * sentinels still know that the disk is slow, and allow for that in a handover. */
 static int64_t count(struct folder_wait *wait, struct io *io, struct operation op, int64_t tick_us) {
     if (op.is_pending && wait->is_pending && op.number == wait->number)
         wait->waited_us += tick_us;

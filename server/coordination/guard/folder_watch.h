@@ -22,7 +22,7 @@ struct io;
 /* One operation at a time, as the ticks have seen it. */
 struct folder_wait {
     bool is_pending;
-    uint64_t number; /* tells it from the next operation */
+    uint64_t number; /* distinguishes this operation from the next */
     int64_t waited_us;
     int64_t progress_us;    /* the part of that time in which the device has made progress */
     uint64_t written_bytes; /* the device's count at its latest progress; 0: not read */
@@ -30,7 +30,7 @@ struct folder_wait {
 
 struct folder_watch {
     struct folder_wait write, sync, state_file;
-    uint64_t folder_device; /* which has the state file */
+    uint64_t folder_device; /* the device that has the state file */
     int64_t ticked_us;
     int64_t wait_ms; /* the longest */
 };
@@ -48,7 +48,7 @@ static inline bool folder_watch_hangs(const struct folder_watch *w) {
 /* The process's first thread, as another thread sees it. */
 struct thread_watch {
     int64_t sampled_us;
-    int64_t blocked_us; /* since when each sample has found it waiting for a device; 0: the last did not */
+    int64_t blocked_us; /* since when every sample has found the thread blocked; 0: the last did not */
 };
 
 /* Call every 100 ms. Returns for how many milliseconds the thread has been blocked. */

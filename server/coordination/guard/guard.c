@@ -39,7 +39,8 @@ static bool holds_commands(void *owner) {
     return guard_state_holds_commands(g->state) || disk_failure_holds_writes(g);
 }
 
-/* A message would wait in the relay, and a later request that is redirected could overtake it. */
+/* A proxy's PUBLISH is held too. Otherwise its message would wait in the relay, and a later request that is
+ * redirected could overtake it. */
 static struct exec_verdict hold_command(void *owner, struct call *call) {
     const struct guard *g = owner;
     if (!guard_state_holds_commands(g->state)) return exec_hold_possible_writes(call);
@@ -70,7 +71,7 @@ bool guard_stores_promotion(const struct guard *g) {
     return store->wanted > store->written && store->next.primary_epoch > store->now.primary_epoch;
 }
 
-/* Answers those that wait for the writes up to number `last`. */
+/* Answers the sessions that wait for the state file's writes up to number `last`. */
 static void answer_waiters(struct guard *g, uint64_t last, const char *error) {
     WAIT_EACH(w, &g->waiters) {
         const struct guard_waiter *waiter = w->owner;
@@ -132,9 +133,9 @@ static bool syncs_first(const struct guard *g) {
     return conf->appendonly && conf->fsync == JOURNAL_SYNC_ALWAYS;
 }
 
-/* Stores three facts without a request from a sentinel: its past (stops.c), a fence at the epoch of a
- * newer primary that the link has met, and whether writes are synced before they are acknowledged, which the
- * next start needs to know. */
+/* Stores three facts without a request from a sentinel: the member's past (stops.c), a fence at the epoch of
+ * a newer primary that the link has met, and whether writes are synced before they are acknowledged, which
+ * the next start needs to know. */
 static void store_local_changes(struct guard *g) {
     struct durable_state *next = &g->store.next;
     uint64_t newer_epoch = g->parts.repl->uplink.newer_epoch;

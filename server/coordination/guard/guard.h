@@ -38,8 +38,9 @@ struct guard_parts {
     void (*acks_changed)(void *owner);
     /* Disconnects the clients of a demoted primary, so that they look for the new one. */
     void (*dismiss)(void *owner);
-    void (*dismiss_waiting)(void *owner);     /* the same for those that wait for a reply or a message */
-    uint64_t (*next_session_id)(void *owner); /* all present sessions have lower ids */
+    /* Disconnects only the clients that wait for a reply or a message. */
+    void (*dismiss_waiting)(void *owner);
+    uint64_t (*next_session_id)(void *owner);              /* all present sessions have lower ids */
     void (*publish_hello)(void *owner, struct slice text); /* to this server's subscribers alone */
     /* Detaches a sentinel's connection from its session. `taken` receives the socket, or -1. */
     void (*give_away)(struct session *s, void (*taken)(void *arg, struct io_socket socket), void *arg);
@@ -124,8 +125,8 @@ struct guard {
     uint64_t first_replica_session;
 
     int64_t promoted_us;    /* when its epoch as the primary began */
-    uint64_t inherited_end; /* where the writes end that it had when it took over from another primary */
-    /* Called when it has begun an epoch as the primary, before any held command runs; may be NULL. */
+    uint64_t inherited_end; /* the offset behind the writes that this server had at its promotion */
+    /* Called when the server has begun an epoch as the primary, before any held command runs; may be NULL. */
     void (*on_promotion)(void *owner);
     void *promotion_owner;
     uint64_t
@@ -139,10 +140,10 @@ struct guard {
 
     int64_t last_write_us;    /* last write on its own initiative; limits retries on a failing disk */
     int64_t holding_since_us; /* since when commands have been held; 0: they are not */
-    int64_t waiting_since_us; /* when it last began to wait for its sentinels; 0: it is still loading */
-    int64_t first_pong_us;    /* when it first said PONG in that wait; 0: it has not */
-    bool has_pong_hook;       /* readiness.c has added it */
-    bool expects_decision;    /* a sentinel has come early in that wait */
+    int64_t waiting_since_us; /* when the server last began to wait for its sentinels; 0: still loading */
+    int64_t first_pong_us;    /* when it first replied PONG in that wait; 0: not yet */
+    bool has_pong_hook;       /* readiness.c has added its hook */
+    bool expects_decision;    /* a sentinel has made contact early in that wait */
     bool unavailable;         /* it serves no clients, and not just for the moment of a failover */
     bool has_store_failed;    /* at the last write, so the log has the warning */
     struct io_timer dismissal;

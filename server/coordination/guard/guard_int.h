@@ -32,7 +32,7 @@ void guard_restore_stream(struct guard *g);
 /* Implements repl_membership.is_unconfirmed_after. */
 bool guard_is_unconfirmed_after(void *self, uint64_t offset);
 enum member_past guard_past(const struct guard *g);
-/* Brings the past in the store's `next` up to date. Returns whether that has to be written. */
+/* Updates the member's past (stops.c) in the store's `next`. Returns whether `next` has to be written. */
 bool guard_update_past(struct guard *g);
 /* --- stale_data.c --- */
 void stale_data_start(struct guard *g);

@@ -25,7 +25,8 @@ static bool has_waited_in_vain(const struct guard *g) {
            io_now_us(g->parts.io) - g->waiting_since_us >= (g->expects_decision ? DECISION_US : CONTACT_US);
 }
 
-/* The first sentinel must not take PONG back, because the scripts of the others may not have seen it yet. */
+/* A late sentinel must not make PING fail again, because the start scripts of the other sentinels may not
+ * have seen PONG yet. */
 void readiness_note_sentinel(struct guard *g) {
     if (!has_waited_in_vain(g)) g->expects_decision = true;
 }
@@ -39,7 +40,7 @@ static bool says_pong(const struct guard *g) {
     return has_waited_in_vain(g) && !catches_up;
 }
 
-/* A proxy would take PONG for a replica that can serve reads. */
+/* A proxy gets no PONG, because it would take the server for a replica that can serve reads. */
 bool readiness_allows_while_waiting(const struct guard *g, const struct call *call) {
     if (call->spec->id != CMD_PING) return call->command_flags & COMMAND_LOADING;
     if (call->session->flags & SESSION_SUBSCRIBED) return true;

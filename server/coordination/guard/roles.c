@@ -88,8 +88,8 @@ static void become_primary(struct guard *g) {
         repl_promote(r, epoch);
     else if (was_replica)
         repl_set_primary(r, NULL, 0, true);
-    /* At once, so that no write is left in doubt. But clients that got PONG while it waited await this role.
-     */
+    /* Clients are disconnected at once, so that no write is left in doubt. The exception is a server that has
+     * replied PONG while it waited for its sentinels: its clients are waiting for this promotion. */
     if (was_replica && g->first_pong_us == 0) g->parts.dismiss(g->parts.owner);
     log_notice(g->parts.log, "MASTER MODE enabled (sentinels made it the primary of '%s', epoch %llu)",
                g->group->name, (unsigned long long)epoch);

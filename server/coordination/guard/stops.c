@@ -132,8 +132,8 @@ void guard_begin_stop(void *self) {
 }
 
 /* An election proves that the new primary has all confirmed writes, unless its voters have old copies of
- * their folders. This offset lets the last primary notice that, so a standby member need not. Another
- * primary may have confirmed all writes that this one took over from it. */
+ * their folders. This offset lets the last primary detect that case, so a standby member need not. The writes
+ * that this primary inherited count as confirmed, because its predecessor may have confirmed them. */
 static uint64_t confirmed_end(const struct guard *g) {
     const struct repl *r = g->parts.repl;
     if (g->group == NULL || g->group->acks == 0) return 0;

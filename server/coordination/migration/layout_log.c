@@ -6,7 +6,8 @@
 #include "server/persist/persist.h"
 #include <inttypes.h>
 
-/* A server that takes over must assume that the former primary has offered its clock, at any time. */
+/* A new primary must assume that its predecessor has reported a clock to the sentinels (history_clock_offer),
+ * with any value. */
 #define UNKNOWN_OFFER_S 1
 
 /* --- as state --- */
@@ -91,7 +92,7 @@ static void note_layout(struct layout_log *log) {
         int64_t stamp_s = is_agreed ? r->move_stamp_s : history_clock_read(ks);
         const char *source = source_of(&r->move, &old.slots, &now.slots);
         print_sources(old.sources, source && !has_old ? "" : source, stamp_s, &sources);
-        if (source && old.sources.len == 0) /* it has its first slots */
+        if (source && old.sources.len == 0) /* the shard has got its first slots */
             buf_printf(&sources, " %" PRId64 ":%s", stamp_s, log->parts->guard->group->name);
         now.sources = slice_of(buf_cstr(&sources));
         history_layout_print(&now, &text);
@@ -119,7 +120,8 @@ void layout_log_update(struct layout_log *log) {
         return;
     }
     if (ks->paused) return;
-    if (!is_shard && history_is_on(ks) && log->text.len) journal(log, SLICE("")); /* of a shard's backup */
+    /* The layout came with the data, from a shard's backup. */
+    if (!is_shard && history_is_on(ks) && log->text.len) journal(log, SLICE(""));
     if (is_shard && history_is_on(ks) && ks->history.latest_s && log->noted_version != g->record.version &&
         !lacks_copy(log->parts))
         note_layout(log);

@@ -224,7 +224,8 @@ static void note_times(struct batch *b, int64_t clock_ms, int64_t deadline_ms) {
     if (deadline_ms < b->watched_deadline_ms) b->watched_deadline_ms = deadline_ms;
 }
 
-/* Other requests run between the rounds of its scripts, and must get other microseconds. */
+/* Other requests run between the rounds of the batch's scripts, and their TIME must give other
+ * microseconds. */
 static void reserve_script_times(struct batch *b) {
     struct keyspace *ks = b->parts->keyspace;
     size_t count = work_script_count(batch_request_after(b, NULL)->work);

@@ -31,7 +31,7 @@ struct batch_shard {
     uint64_t bundles_clock; /* in its vote; 0: it has no part in the bundle */
     struct buf positions;   /* for that part */
     struct buf replies;     /* the body of its APPLIED, if the batch has receipts */
-    bool is_trying;         /* its PREPARE must not wait, and it has not answered anything yet */
+    bool is_trying;         /* the shard got a PREPARE that must not wait, and has not answered yet */
     bool has_voted, keeps_traces, confirmed;
     bool answers_questions, is_asked;
 };
@@ -57,7 +57,8 @@ struct batch {
     /* The time as of which all shards execute: the latest of their clocks. It is final once the coordinator
      * has its own keys. */
     int64_t time_ms;
-    unsigned time_extra_us; /* behind it, the microseconds that are reserved for the TIME of its scripts */
+    /* The microseconds after time_ms that are reserved for TIME in the batch's scripts. */
+    unsigned time_extra_us;
     int64_t watched_deadline_ms; /* the earliest among the watched keys of all shards, or INT64_MAX */
     size_t borrowed_bytes;       /* as they were sent; 0 again after the execution */
     /* The borrowed values, and later the participants' writes and all replies. They are no data of this

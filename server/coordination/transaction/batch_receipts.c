@@ -41,7 +41,7 @@ struct reply_cursor {
     uint64_t position;
 };
 
-/* Empty if it is missing. */
+/* Returns an empty slice if the piece is missing. */
 static struct slice take_piece(struct fields *draft, uint64_t source, struct reply_cursor *cursors) {
     if (source == 0) return fields_bytes(draft);
     struct reply_cursor *cursor = &cursors[source - 1];

@@ -31,9 +31,9 @@
 #define SMALL_SUPPLY_BYTES 65536   /* are borrowed whatever other batches hold */
 #define SURELY_LOCKED_US   (READ_LOCK_MS * 1000 * 2 / 3) /* the rest is for clocks that differ in speed */
 #define ANSWER_US          2000000                       /* for each round of calls */
-#define SILENT_US          2000000 /* a request may still succeed at a shard that answers sooner */
+#define SILENT_US          2000000 /* a shard that owes a reply for this long counts as silent */
 #define CONFIRM_US         5000000
-#define AFTER_WAIT_US      2000000 /* a request has so much time left after a wait for work */
+#define AFTER_WAIT_US      2000000 /* the least time that a request has left after a wait for work */
 #define WAIT_STEP_US       250000  /* between two reports of that wait to the proxy */
 #define RELAY_US           100000
 
@@ -422,8 +422,8 @@ static enum work_progress load(struct batch *b, struct budget *budget) {
 }
 
 /* The batch has all its locks, so it has its place in the serial order, and needs no lock on a value that it
- * only reads and has copied. Such a participant answers COMMIT as one that has applied it before, and
- * announces no event. */
+ * only reads and has copied. A participant that is released answers COMMIT as if it had applied it before,
+ * and announces no event. */
 static void release_sources(struct batch *b) {
     const struct txn_request *r = first_request(b);
     for (size_t i = 0; i < b->shard_count && !b->read_only; i++) {
@@ -486,7 +486,8 @@ void coordinator_work(struct coordinator *c) {
 
 /* --- the first phase --- */
 
-/* A request with very many keys loses its reservations if it is aborted. */
+/* Whether this shard's PREPARE may be sent together with the next one, as one that must not wait. A request
+ * with very many keys is excluded, because it loses its reservations if it is aborted. */
 static bool may_try(const struct batch *b, size_t shard) {
     if (shard + 1 == b->shard_count || !b->shards[shard].link->is_uncontended) return false;
     BATCH_FOR_REQUESTS(r, b) {
@@ -520,7 +521,7 @@ static void prepare_next(struct batch *b) {
 
 static void retry(struct coordinator *c, struct txn_request *r);
 
-/* This happens only once to a request, so it need not wait for a tick. */
+/* A request is retried this way only once, so the retry need not wait for a tick. */
 static void retry_in_order(struct batch *b, size_t busy_shard) {
     struct coordinator *c = b->coordinator;
     const struct link *earlier = c->retries.prev;
@@ -569,8 +570,8 @@ static bool take_values(struct batch *b, size_t shard, struct slice body) {
     return true;
 }
 
-/* A wait for work that goes on counts neither against the time to get the locks, nor against the proxy's
- * timeout. */
+/* Waiting for a participant that is making progress counts neither against the time to get the locks, nor
+ * against the proxy's timeout. */
 static void allow_for_work(struct batch *b) {
     int64_t now = now_us(b->coordinator);
     BATCH_FOR_REQUESTS(r, b) {
@@ -596,7 +597,8 @@ static void take_vote(struct batch *b, size_t shard, const struct message *m) {
         break;
     case MESSAGE_CONDITIONS:
         batch_take_conditions(b, shard, m->body);
-        /* A shard that is always so slow would be taken for silent each time. */
+        /* A shard that is always this slow would be taken for silent each time, so its next PREPARE may
+         * wait. */
         if (now_us(b->coordinator) - b->since_us >= SPLIT_US) b->shards[shard].link->is_uncontended = false;
         break;
     case MESSAGE_BUSY: retry_in_order(b, shard); break;
@@ -674,8 +676,9 @@ static bool waits_for_predecessor(const struct coordinator *c, const struct batc
     return false;
 }
 
-/* A batch that has yet to ask a dead or silent shard would only keep the keys of the others locked. A shard
- * that it has asked may be slow for that very reason. Returns true if the batch has ended. */
+/* A batch that has yet to send PREPARE to a dead or silent shard would only keep the other shards' keys
+ * locked. A shard that has the PREPARE is not judged, because that PREPARE may be what slows it. Returns true
+ * if the batch has ended. */
 static bool abort_if_doomed(struct batch *b) {
     const char *error = NULL;
     for (size_t i = b->prepared; b->shard_count > 1 && i < b->shard_count; i++) {
@@ -724,7 +727,8 @@ static void take_answers(struct batch *b, size_t shard, const struct message *m)
     }
 }
 
-/* The same for votes. */
+/* Returns the first shard whose vote is awaited on `link`, or on any link with NULL; otherwise
+ * shard_count. */
 static size_t find_voter(const struct batch *b, const struct shard_link *link) {
     for (size_t i = 0; b->stage == BATCH_PREPARING && i < b->prepared; i++)
         if (!b->shards[i].has_voted && (link == NULL || b->shards[i].link == link)) return i;
@@ -807,7 +811,7 @@ static void check_time(struct coordinator *c, struct batch *b) {
         key_list_has_lock(&b->own_keys, c->parts->keyspace)) {
         avoid_deadlock(b);
     } else if (voter < b->shard_count && b->shards[voter].is_trying && age_us >= SPLIT_US) {
-        retry_in_order(b, voter); /* a silent shard must not keep the keys of later ones locked */
+        retry_in_order(b, voter); /* a silent shard must not keep later shards' keys locked */
     } else if (b->stage == BATCH_PREPARING || b->stage == BATCH_QUEUED) {
         const char *error = b->stage == BATCH_PREPARING ? b->shards[voter].link->error : "";
         bool is_over = first->session == NULL || now_us(c) >= first->deadline_us;

@@ -42,13 +42,13 @@ struct shard_link {
     enum link_stage stage;
     size_t message_max;  /* as last learned; SIZE_MAX: the server takes pieces */
     uint64_t pieces;     /* sent on this connection */
-    bool is_uncontended; /* the latest vote on this connection has said that it did not wait */
+    bool is_uncontended; /* the latest vote on this connection did not have to wait for a lock */
     bool logging_in;     /* the next reply is that of AUTH */
     unsigned unanswered; /* commands without their +OK */
     int64_t asked_us;    /* since when there have been some */
     int64_t extra_us;    /* it may be silent for so much longer */
     int64_t retry_us;    /* no connection is opened before this time */
-    bool is_doubted;     /* it is to be opened even without a message */
+    bool is_doubted;     /* the link has failed, and is to be reopened even without a message */
     bool lost;           /* the owner has not been told yet */
     bool rejected;       /* the last loss was a refusal that trying again will not change */
     char error[256];     /* the last loss, as an error reply; empty once the link works again */

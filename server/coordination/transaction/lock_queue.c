@@ -26,7 +26,7 @@
 #define EARMARK_BITS     16384
 #define LOCKED_KEY_BYTES 224   /* in its lock and the index, besides its name */
 #define RECHECK_US       50000 /* locks grow old without an event */
-#define HALT_AGE_MS      3     /* a shared connection waits only for a younger lock */
+#define HALT_AGE_MS      3     /* a shared connection halts instead of waiting for a lock of this age */
 #define WOKEN_TURNS_MAX  4     /* a client that does not read its replies may never run its input */
 
 struct lock_waiter {
@@ -35,8 +35,8 @@ struct lock_waiter {
     struct lock_request *request; /* borrowed; NULL for a session */
     uint64_t epoch;               /* in which the request came */
     bool counted;
-    bool awaits_disk;          /* as of the last scan */
-    bool awaits_work;          /* the same, of another transaction or of a long command */
+    bool awaits_disk; /* as of the last scan */
+    bool awaits_work; /* as of the last scan: waits for another transaction's work, or a long command */
     struct session *session;   /* borrowed */
     uint64_t woken_turn;       /* in which the session resumed; 0: it is held */
     struct lock_needs needs;   /* a request's keys are borrowed */
@@ -66,7 +66,7 @@ struct lock_queue {
     struct earmarks earmarks;
     struct lock_needs needs; /* of the command that is being dispatched */
     struct io_timer recheck;
-    int64_t recheck_us; /* when that is due */
+    int64_t recheck_us; /* when `recheck` is due */
     size_t booked_bytes;
     struct lock_queue_stats stats;
 };
@@ -152,7 +152,8 @@ static struct exec_verdict hold_if_locked(void *owner, struct call *call) {
     if (lock == NULL) return EXEC_PASS;
     if (call->flags & CALL_PROBE) return EXEC_HOLD;
     if (txn_lock_is_idle(q->keyspace, lock)) {
-        if (exec_may_halt(call->session) && exec_halt(call)) return EXEC_TAKE; /* no later one may pass it */
+        /* Halting keeps the later requests from overtaking this one. */
+        if (exec_may_halt(call->session) && exec_halt(call)) return EXEC_TAKE;
         q->stats.stuck++;
         return exec_refusal(LOCK_STUCK_ERROR);
     }

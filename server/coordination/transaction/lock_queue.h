@@ -43,7 +43,7 @@ enum lock_values {
 enum lock_outcome {
     LOCK_GRANTED,
     LOCK_REFUSED,     /* see `error`; never for LOCK_TO_FINISH */
-    LOCK_BUSY,        /* it would have to wait; only with `never_waits` */
+    LOCK_BUSY,        /* the request would have to wait; only with `never_waits` */
     LOCK_NOT_PRIMARY, /* the server is not the primary, or no longer in the same epoch */
 };
 
@@ -60,7 +60,7 @@ struct lock_request {
     void (*turn)(struct lock_request *request, enum lock_outcome outcome);
 
     const char *error;          /* during its turn: a needed lock is stuck, or a value cannot be read */
-    bool has_waited;            /* during its turn: something was in its way */
+    bool has_waited;            /* during its turn: the request could not be served at once */
     struct lock_waiter *waiter; /* the queue's; NULL: it does not wait */
 };
 
@@ -69,8 +69,8 @@ struct lock_request {
 void lock_queue_enter(struct lock_queue *q, struct lock_request *request);
 /* Withdraws a request. Does nothing if it does not wait. */
 void lock_queue_leave(struct lock_queue *q, struct lock_request *request);
-/* Whether it waits for work that goes on: for a lock that is not idle, a long command, or a disk that does
- * not hang. */
+/* Whether the request waits for something that is making progress: a lock that is not idle, a long command,
+ * or a disk that does not hang. */
 bool lock_request_awaits_work(const struct lock_request *request);
 
 /* For backups: while `active` says so, coordinators get no turn to execute. */

@@ -27,7 +27,7 @@ enum message_type {
      * (missing up to release 0.5.0). With `history`, that clock follows. Older servers neither send nor read
      * it, and have the base level. */
     MESSAGE_CONDITIONS = 'F',
-    MESSAGE_BUSY = 'b',    /* nothing is locked, because it would have to wait: see MESSAGE_EPOCH_NO_WAIT */
+    MESSAGE_BUSY = 'b',    /* the PREPARE would have to wait, and locks nothing: see MESSAGE_EPOCH_NO_WAIT */
     MESSAGE_RETRY = 'R',   /* nothing is locked, and a later attempt may work; body: an error reply */
     MESSAGE_CHANGED = 'W', /* nothing is locked, because a watched key has changed */
     MESSAGE_REFUSED = 'E', /* nothing is locked; body: an error reply */

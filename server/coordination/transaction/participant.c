@@ -614,7 +614,7 @@ static void inquire(struct participant *p, const struct txn_record *lock, int64_
     const struct job *job = map_get(&p->by_id, lock->id);
     bool is_own = coordinator == p->parts->guard->group; /* while this server loads values */
     if (is_own || (job && is_sliced(job->stage))) txn_lock_note_work(p->parts->keyspace, lock->id);
-    if (is_own || (job && !is_preparing(job))) return; /* the second is decided */
+    if (is_own || (job && !is_preparing(job))) return; /* a job beyond its preparation is decided */
     bool ends_by_age = !lock->journaled && !slice_eq(lock->payload, SLICE(KEPT_LOCK));
     if (coordinator == NULL || (ends_by_age && job == NULL && age_ms >= READ_LOCK_MS)) {
         participant_abort(p, lock->id);

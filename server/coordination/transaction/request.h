@@ -22,7 +22,7 @@ struct txn_request {
     bool is_exec, is_pop;
     bool alone;            /* it may not share a batch */
     bool keeps_locks;      /* it only reads, and an attempt has outlasted its locks */
-    bool has_met_conflict; /* so its participants are prepared one after another */
+    bool has_met_conflict; /* from then on, its participants are prepared one after another */
     bool skipped;          /* its batch was executed without it */
     struct buf watchers;   /* tokens (admission.h) */
     int64_t begun_us;

@@ -108,7 +108,7 @@ bool work_needs_all_values(const struct work *w);
 enum memory_use work_memory_use(const struct work *w, const struct work_part *part, enum memory_use least);
 uint64_t work_borrowed_bytes(const struct work *w); /* in this attempt */
 bool work_runs_commands_at(const struct work *w, size_t part);
-/* Whether it needs nothing of the participant but whole values, which it does not change. */
+/* Whether the work needs only whole values from this participant, and changes none of them. */
 bool work_only_copies_from(const struct work *w, size_t part);
 /* work_execute may then take long, so call it through exec_run_yielding. */
 bool work_runs_scripts(const struct work *w);
@@ -257,10 +257,11 @@ void work_writes_name_values(struct work_writes *writes, struct fetch_pass *pass
  * limits nor rights apply. Appends the replies for work_add_replies. Returns NULL, or why it has skipped a
  * command whose values were still on disk. */
 const char *work_writes_apply(struct work_writes *writes, struct buf *replies);
-bool work_writes_took_data(const struct work_writes *writes); /* after that; see command_takes_data */
+/* Call it after work_writes_apply. See command_takes_data. */
+bool work_writes_took_data(const struct work_writes *writes);
 /* With `history`, a batch's first writes begin with its stamp. That is a further WRITE_TIME, which the next
- * one overrides, so every release can apply it. The first appends them as a field; the second returns 0 for
- * none. */
+ * one overrides, so every release can apply it. work_put_stamped_writes appends such writes as a field.
+ * work_writes_first_time_ms returns 0 if the writes have no time. */
 void work_put_stamped_writes(struct buf *out, int64_t stamp_s, struct slice writes);
 int64_t work_writes_first_time_ms(const struct work_writes *writes);
 void work_writes_destroy(struct work_writes **writes);

@@ -24,7 +24,7 @@ struct compactor {
     struct keyspace *keyspace; /* borrowed, as is its pool */
     struct slab_pool *pool;
     enum { COMPACTOR_IDLE, COMPACTOR_PLANNING, COMPACTOR_SCANNING, COMPACTOR_ENDING } phase;
-    bool upkeep;           /* the pool or a sweep has work; it comes before that of the phase */
+    bool upkeep;           /* the pool or a sweep has work, which comes before the phase's work */
     int unswept_databases; /* those below this number may have empty tables of slots to close */
     int effort;            /* percent of the thread's time for this pass; 0 while idle */
     bool over_limit;       /* the waste takes the server over maxmemory */
@@ -48,7 +48,7 @@ void compactor_review(struct compactor *c);
 void compactor_turn(struct compactor *c);
 /* Releases all idle slabs, in the coming slices (MEMORY PURGE). */
 void compactor_purge(struct compactor *c);
-/* The same for requests that wait for the memory. A pass also gets the greatest effort. */
+/* Like compactor_purge, for requests that wait for the memory. A pass also gets the greatest effort. */
 void compactor_hurry(struct compactor *c);
 
 static inline bool compactor_has_work(const struct compactor *c) {

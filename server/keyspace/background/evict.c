@@ -244,7 +244,7 @@ static void remember(struct candidates *c, const struct candidate *new) {
     c->list[at] = *new;
 }
 
-/* Keys of one database, whose entries are all on their way before the first is looked at. */
+/* Keys of one database. All their entries are prefetched before the first one is examined. */
 struct sample {
     int count;
     struct drawn {
@@ -263,8 +263,9 @@ static void add_item(void *sample, void *item) {
     add_key(sample, item, 0);
 }
 
-/* Returns how many of the keys the policy may evict. It begins anywhere, because the order decides among
- * equal scores: a new key takes the first free place of its bucket, and would be the next to go. */
+/* Returns how many of the keys the policy may evict. The loop begins at a random key, because the order
+ * decides among equal scores: a new key takes the first free place of its bucket, and would be the next to be
+ * evicted. */
 static int consider(struct keyspace *ks, struct candidates *c, struct database *db, const struct sample *s) {
     int count = 0;
     int first = s->count ? (int)rng_below(&ks->rng, (uint64_t)s->count) : 0;
@@ -350,7 +351,7 @@ static void sample_keys(struct keyspace *ks, struct candidates *c, struct databa
     }
 }
 
-/* Buckets serve where most of them have a candidate. */
+/* Whole buckets are sampled where most buckets have a candidate. */
 static void sample(struct keyspace *ks, struct candidates *c) {
     int wanted = MIN(ks->conf.maxmemory_samples, SAMPLES_MAX);
     for (int d = 0; d < ks->databases_end; d++) {

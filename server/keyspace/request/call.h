@@ -34,8 +34,8 @@ enum call_flags {
     CALL_COUNTED = 1 << 6,    /* set by the handler: it counted the errors that it replied */
     CALL_PROBE = 1 << 7,      /* a question to a hook: the command will not run */
     CALL_HAS_TASK = 1 << 8,   /* set by task_take_over: the task will answer */
-    CALL_FILLS_RECEIPT =
-        1 << 9, /* it is replayed, and has given a receipt its data (receipts/core/taken.h) */
+    /* The command is replayed, and has filled a receipt's outline (receipts/core/taken.h). */
+    CALL_FILLS_RECEIPT = 1 << 9,
     CALL_READS_ONLY =
         1 << 10, /* set by long_replies.c: a script that has had no effect, and will have none */
 };

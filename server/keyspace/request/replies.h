@@ -16,7 +16,7 @@
 
 /* Whether a client's unsent replies, which take `bytes`, can grow by `more`. */
 bool replies_may_grow(const struct keyspace *ks, size_t bytes, size_t more);
-/* The same before each step of a task, which can pause. */
+/* Like replies_may_grow, before each step of a task. A task can also pause until there is room. */
 enum reply_room replies_find_room(const struct keyspace *ks, const struct session *s, size_t bytes);
 /* Records that some of that memory has changed its size. */
 void replies_resize(struct keyspace *ks, size_t before, size_t after);

@@ -90,7 +90,7 @@ struct session_ops {
     void (*check_output_limit)(struct session *s);
     /* The bytes that have been received behind this request of the running batch. */
     struct slice (*input_behind)(struct session *s, const struct exec_request *r);
-    /* The first of the chunks that it has taken from `reply`, which have `unsent_bytes` in all. */
+    /* The first of the chunks that the connection has taken from `reply`. They have `unsent_bytes` in all. */
     const struct resp_chunk *(*unsent_output)(struct session *s);
     /* Visits the postponed replies of reads that no earlier call has visited, with their requests' numbers.
      */

@@ -87,7 +87,8 @@ void unit_enclose_begin(struct keyspace *ks);
 void unit_enclose_end(struct keyspace *ks);
 /* Journals `PING <text>` at once, outside the records of any command. No transaction may have begun. */
 void unit_append_message(struct keyspace *ks, struct slice text, bool to_file, bool to_stream);
-/* The same from within a sink of SINK_FILE, ahead of the record that it is getting, which may be a MULTI. */
+/* Like unit_append_message, from within a sink of SINK_FILE. The message goes before the record that the sink
+ * is getting, which may be a MULTI. */
 void unit_append_ahead(struct keyspace *ks, struct slice text);
 void unit_deinit(struct keyspace *ks);
 

@@ -92,7 +92,7 @@ bool inherited_watches_is_unchanged(const struct inherited_watches *w, struct sl
 
 struct collection {
     const char *run_id;
-    const struct session *session; /* if it is only that one's */
+    const struct session *session; /* set if only this session's watches are collected */
     struct map items;
     struct buf text;
 };

@@ -60,7 +60,7 @@ struct state_kind {
     /* Also writes the items as a module of Redis does (struct rdb_translator reads that). May be NULL. */
     void (*put_module_records)(void *owner, struct rdb_out *out);
     bool is_never_saved; /* `each` shows none of its items, so `clear` is called whatever the new data has */
-    bool is_always_cleared; /* so is this one, which needs to know that the data was replaced */
+    bool is_always_cleared; /* `clear` is always called, to tell the kind that the data was replaced */
     /* For a kind on which the shadow's keys depend: sees each item as it arrives. False drops the item. */
     bool (*stage)(struct shadow *shadow, struct slice text);
     /* For large state that can be derived from the keys: a snapshot calls it in slices after its last key,

@@ -60,7 +60,8 @@ static void follow_limits(struct memory_watch *w) {
 }
 
 static uint64_t measure_resident(void) {
-    uint64_t bytes = heap_unprepared_bytes(); /* first, because a helper may prepare them meanwhile */
+    /* This is read first, because a helper may make these bytes resident meanwhile. */
+    uint64_t bytes = heap_unprepared_bytes();
     return bytes + process_anonymous_bytes();
 }
 
@@ -99,7 +100,7 @@ static void submit(struct memory_watch *w, uint64_t purge_bytes) {
     io_job_submit(w->io, &w->job, IO_LANE_CPU, job_work, job_done);
 }
 
-/* Without what the server could borrow. */
+/* The resident limit, without the memory that the server could borrow. */
 static uint64_t own_limit(const struct memory_watch *w) {
     uint64_t maxmemory = w->keyspace->conf.maxmemory, limit = budget_resident_limit(w->keyspace->budget);
     return maxmemory && maxmemory < limit ? maxmemory : limit;

@@ -111,7 +111,8 @@ static uint64_t append(void *owner, int db_index, const struct slice *argv, int 
 
 static uint64_t append_for_keeper(void *owner, int db_index, const struct slice *argv, int argc) {
     struct aof *a = owner;
-    bool begins_unit = !a->journal.in_exec && (db_index >= 0 || argc == 1); /* and is no message */
+    /* A PING message has no database, and begins no unit. */
+    bool begins_unit = !a->journal.in_exec && (db_index >= 0 || argc == 1);
     if (begins_unit) a->keeper->before_record(a->keeper->owner);
     return append(a, db_index, argv, argc);
 }
@@ -308,7 +309,8 @@ static bool gate_active(void *owner) {
     return a->state == AOF_ON && (is_failing(a) || base_has_failed(a) || (is_behind(a) && stands_still(a)));
 }
 
-/* A proxy's write must meet the refusal of a replica, which sends it to the new primary. */
+/* On a replica, a proxy's write must get the read-only error, so that the proxy sends it to the new
+ * primary. */
 static bool is_left_to_failover(const struct aof *a, const struct call *call) {
     if (!a->parts.keyspace->follows) return commit_gate_expects_failover(gate_of(a));
     return call->session->flags & SESSION_PROXY && exec_hook_is_active(a->parts.exec, HOOK_READ_ONLY_REPLICA);

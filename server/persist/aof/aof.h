@@ -86,16 +86,17 @@ struct aof_watch {
 /* A time in which a replica journals nothing, because too much waits for its disk (aof_gap.c). */
 struct aof_gap {
     bool is_open;
-    struct stream_point point; /* at which it has begun */
+    struct stream_point point; /* the stream's position at which the gap began */
     int64_t open_us;           /* since when the journal's open group has had records; 0: it has none */
 };
 
-/* How server/history stamps the journal, and keeps earlier bases with their increments. */
+/* The hooks with which server/history stamps the journal, and keeps earlier bases with their increments. */
 struct aof_keeper {
     void *owner;
-    const int64_t *seconds;             /* the option, which may be 0 within a CONFIG SET */
+    const int64_t *seconds;             /* the option `history`, which may be 0 within a CONFIG SET */
     void (*before_record)(void *owner); /* for each record outside a transaction; it may journal a stamp */
-    int64_t (*end_files)(void *owner);  /* they are replaced from memory; returns their last moment */
+    /* Called when the files are replaced from memory. Returns the last moment that they can rebuild. */
+    int64_t (*end_files)(void *owner);
 };
 #define AOF_KEEPER_ERROR "history needs appendonly yes and aof-disable-auto-gc no"
 
@@ -134,12 +135,12 @@ struct aof {
     unsigned levels; /* a bit for each feature level in the files, besides keyspace.levels_since_rewrite */
     bool registered, journaling;
     bool published;  /* the manifest on disk, with what the journal says is safe, is all there is in memory */
-    bool has_failed; /* the disk has refused what clients were promised, and has not recovered since */
+    bool has_failed; /* a write that clients were promised has failed, and the disk has not recovered */
     bool has_uplink; /* set by replication: the writes come from a primary that is still linked */
     bool walking;    /* the walk under way is the rewrite's */
     bool gc_wanted;  /* obsolete files are to be deleted */
-    bool manifest_differs;    /* the keeper has changed it, and it is not stored yet */
-    bool deletes_at_once;     /* the files that the keeper has released go even during a rewrite */
+    bool manifest_differs;    /* `keeper` has changed the manifest, which is not stored yet */
+    bool deletes_at_once;     /* files that `keeper` has released are deleted even during a rewrite */
     bool on_wanted;           /* appendonly is yes, and waits for what was begun before to end */
     bool rewrite_wanted;      /* as soon as nothing is in its way */
     int64_t rewrite_retry_us; /* not before that */
@@ -165,7 +166,7 @@ void aof_update_lock_holder(struct aof *a); /* after persist_set_port */
 void aof_set_keeper(struct aof *a, const struct aof_keeper *keeper);
 /* Whether the keeper may release kept files, or set `since_s`, in a->manifest now. */
 bool aof_manifest_may_change(const struct aof *a);
-void aof_manifest_changed(struct aof *a); /* afterwards */
+void aof_manifest_changed(struct aof *a); /* call it after such a change */
 
 /* CONFIG SET dir: the files are found there from now on. */
 bool aof_follow_dir(struct aof *a, struct conf_error *err);

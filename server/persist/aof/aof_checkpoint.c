@@ -24,7 +24,8 @@
 bool aof_checkpoint_make(void *aof, struct buf *text) {
     struct aof *a = aof;
     /* An era ends with the final size of its files (origin.h), and a snapshot with later writes must have the
-     * next one. So it waits for an increment that is being closed, and for a base without an increment. */
+     * next era. So the snapshot waits for an increment that is being closed, and for a base without an
+     * increment. */
     if (a->state == AOF_STOPPING || (a->rewrite && !aof_rewrite_has_increment(a))) return false;
     if (!aof_has_all_writes(a) || aof_keeps_own_point(a) || !a->parts.persist->conf.rdb_checksum) return true;
     char comment[sizeof(AOF_CHECKPOINT_MARK) + NUM_INT64_CHARS_MAX + 2];

@@ -165,7 +165,8 @@ static bool move_while_off(struct aof *a, struct aof_place *to, struct conf_erro
     return true;
 }
 
-/* While this server held no lock, another one may have given out the names that its manifest has next. */
+/* While this server held no lock, another server may have used the file names that this server's manifest
+ * would give out next. */
 static bool has_other_manifest(const struct aof *a) {
     struct aof_manifest there = {0};
     if (a->state != AOF_OFF || a->lock.io || a->rewrite || a->deletion) return false;

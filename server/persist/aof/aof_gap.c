@@ -31,7 +31,7 @@ static void begin_gap(struct aof *a) {
     a->events.point(a, &a->gap.point);
     a->gap.is_open = true;
     aof_listen(a, false);
-    /* Later snapshots must also win against a first base that is just being installed. */
+    /* Later snapshots must also count as newer than a first base that is just being installed. */
     if (!a->published) a->parts.persist->origin.era++;
     aof_unpublish(a);
     aof_rewrite_abort(a, "too much waits for the disk");

@@ -8,7 +8,7 @@ static void write_info(struct buf *out, void *module) {
     const struct journal *j = &a->journal;
     bool on = a->state == AOF_ON;
     bool wanted = a->rewrite_wanted || a->on_wanted || (on && !a->published);
-    bool runs = a->rewrite && !a->on_wanted; /* otherwise it was aborted, and is about to end */
+    bool runs = a->rewrite && !a->on_wanted; /* with on_wanted, the rewrite was aborted and is ending */
     bool waits = wanted && !runs && a->parts.keyspace->walk; /* for a snapshot to end */
     loading_write_info(a->parts.loading, io_wall_us(a->parts.io), io_now_us(a->parts.io), out);
     buf_printf(out, "aof_enabled:%d\r\naof_rewrite_in_progress:%d\r\naof_rewrite_scheduled:%d\r\n",

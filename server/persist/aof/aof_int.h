@@ -4,9 +4,8 @@
 
 #include "server/persist/aof/aof.h"
 
-#define AOF_UNWRITTEN_MAX                                                                                    \
-    (64 << 20) /* bytes that wait for the disk at which a primary's writes wait, too                         \
-                */
+/* A primary's writes wait once this many bytes wait for the disk. */
+#define AOF_UNWRITTEN_MAX (64 << 20)
 
 /* --- aof.c --- */
 /* Begins or ends journaling. Between units. */
@@ -37,8 +36,8 @@ bool aof_lock_at_start(struct aof *a); /* false: logged */
 bool aof_adoption_step(struct aof *a);
 void aof_adoption_free(struct aof *a); /* with no job out */
 bool aof_adoption_is_idle(const struct aof *a);
-/* Before files are made from memory in a folder that was not locked: none of its files is overwritten, and
- * those that have lost their manifest are set aside. Needs the lock. Blocks. */
+/* Call it before files are made from memory in a folder that was not locked. It keeps the folder's files from
+ * being overwritten, and sets aside those that have lost their manifest. Needs the lock. Blocks. */
 void aof_meet_folder(struct aof *a);
 /* All is loaded: is the snapshot, which was not, worth keeping? */
 void aof_meet_snapshot(struct aof *a);
@@ -49,7 +48,7 @@ struct aof_checkpoint;
 bool aof_checkpoint_make(void *aof, struct buf *text);
 /* Whether the snapshot that the start found has a checkpoint in the files of the manifest. Blocks. */
 bool aof_checkpoint_find(const struct aof *a, struct aof_checkpoint *out);
-/* Whether it has one, and no command follows it. Blocks. */
+/* Whether that snapshot has such a checkpoint, and no command follows the checkpoint. Blocks. */
 bool aof_checkpoint_has_all_writes(const struct aof *a);
 
 /* --- aof_follow.c --- */
@@ -68,7 +67,7 @@ bool aof_rewrite_is_aborted(
     const struct aof *a); /* the one under way: it is cleaned up, another may be asked for */
 /* There is one under way that makes an increment, too. */
 bool aof_rewrite_has_increment(const struct aof *a);
-bool aof_rewrite_stores_manifest(const struct aof *a);  /* a copy of it is with a helper */
+bool aof_rewrite_stores_manifest(const struct aof *a);  /* a helper thread has a copy of the manifest */
 void aof_rewrite_remove_leftovers(const struct aof *a); /* at the start, with the lock */
 void aof_rewrite_sealed(struct aof *a);
 void aof_rewrite_rotated(struct aof *a);
@@ -84,7 +83,7 @@ bool aof_in_place(void *aof);
 void aof_is_lost(struct aof *a);
 
 /* --- aof_gap.c --- */
-/* At the end of a turn in the state AOF_ON, after the journal's. */
+/* Call it at the end of a turn in the state AOF_ON, after the journal's turn. */
 void aof_gap_turn(struct aof *a);
 
 /* --- aof_obsolete.c --- */

@@ -66,7 +66,7 @@ struct aof_load {
     struct stream_point
         base; /* what the base says of its place in the stream; counts while nothing follows it */
     struct aof_point point; /* what the increments said last */
-    bool incomplete;        /* commands were lost or edited: the data stands nowhere */
+    bool incomplete;        /* commands were lost or edited, so the data matches no position in the stream */
     uint64_t passed_over;   /* commands that no journal holds */
     uint64_t errors;        /* commands that failed */
     uint64_t edits;
@@ -524,7 +524,8 @@ static enum aof_load_state begin_group(struct aof_load *l) {
     l->session.db = db;
     l->session.db_index = g->db;
     if (g->position > l->position) l->position = g->position;
-    /* A cut behind the last command would take the lines that follow it, and spoil the group's checksum. */
+    /* Truncating right after the last command would remove the group's remaining lines, and spoil its
+     * checksum. */
     if (!l->in_multi && !aof_reader_is_in_edit(&l->reader)) l->good = l->reader.group_end;
     return AOF_LOAD_MORE;
 }

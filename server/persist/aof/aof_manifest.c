@@ -27,7 +27,7 @@ void aof_manifest_deinit(struct aof_manifest *m) {
     *m = (struct aof_manifest){0};
 }
 
-/* What became obsolete last stands first. */
+/* The file that became obsolete last comes first. */
 static void list_add_first(struct aof_file **list, int *count, struct aof_file f) {
     *list = mem_realloc(*list, (size_t)(*count + 1) * sizeof(**list));
     memmove(*list + 1, *list, (size_t)*count * sizeof(**list));
@@ -91,7 +91,7 @@ static int64_t number_of(const struct conf_line *words, const char *key) {
     return number < 0 || number > SEQ_MAX / 2 ? -1 : number;
 }
 
-/* Returns false if it is an ordinary line. */
+/* Returns false if the line describes neither a kept file nor the history's marker. */
 static bool take_kept(struct aof_manifest *m, const struct conf_line *words, const char *name, int64_t seq) {
     struct aof_file f = {(char *)name, seq, number_of(words, "bytes"), number_of(words, "since"),
                          number_of(words, "until")};

@@ -30,7 +30,7 @@ struct aof_file {
 /* Zero-initialised is empty and valid. */
 struct aof_manifest {
     struct aof_file base;                     /* name NULL: none */
-    struct aof_file *incrs, *obsolete, *kept; /* the last: oldest first */
+    struct aof_file *incrs, *obsolete, *kept; /* `kept` is oldest first */
     int incr_count, obsolete_count, kept_count;
     int64_t since_s;            /* as in struct aof_file, for `base`; 0: it serves no history */
     int64_t base_seq, incr_seq; /* the last that were given out */
@@ -49,8 +49,8 @@ void aof_manifest_copy(struct aof_manifest *to, const struct aof_manifest *from)
 bool aof_manifest_parse(struct aof_manifest *m, struct slice text, struct aof_manifest_error *err);
 void aof_manifest_print(const struct aof_manifest *m, struct buf *out);
 
-/* Files that come next; `prefix` is appendfilename. The name is the manifest's. A new base makes the old one
- * obsolete. */
+/* Add the next base or increment, and return its name, which the manifest owns. `prefix` is appendfilename. A
+ * new base makes the old one obsolete. */
 const char *aof_manifest_new_base(struct aof_manifest *m, const char *prefix, bool rdb);
 const char *aof_manifest_new_incr(struct aof_manifest *m, const char *prefix);
 /* An existing increment; they are kept in the order of their numbers. */
@@ -62,8 +62,9 @@ void aof_manifest_drop_files(struct aof_manifest *m, int keep);
 void aof_manifest_set_base(struct aof_manifest *m, const char *name, int64_t seq);
 /* All increments but the last `keep` become obsolete. */
 void aof_manifest_retire_incrs(struct aof_manifest *m, int keep);
-/* `next` was made from this one, and may be on the disk all the same: files that it added are obsolete here,
- * so that their names are not given to others, and they go with the next manifest that is durable. */
+/* `next` is a changed copy of `m` that was given up, but may be on the disk all the same. The files that it
+ * added become obsolete in `m`, so that their names are not reused, and are deleted with the next durable
+ * manifest. */
 void aof_manifest_give_up(struct aof_manifest *m, const struct aof_manifest *next);
 /* The last increment is obsolete: no manifest on the disk leads to it. */
 void aof_manifest_give_up_last(struct aof_manifest *m);
@@ -71,13 +72,13 @@ void aof_manifest_forget_obsolete(struct aof_manifest *m);
 
 /* The base and all increments but the last `keep` become kept files. */
 void aof_manifest_keep(struct aof_manifest *m, int keep);
-/* What comes next does not continue the kept files, and they serve no moment after `until_s`. */
+/* Notes that the next base does not continue the kept files, which can rebuild no moment after `until_s`. */
 void aof_manifest_end_kept(struct aof_manifest *m, int64_t until_s);
-/* `base` is the index of a kept base. */
+/* In these functions, `base` is the index of a kept base. */
 int aof_manifest_next_kept(const struct aof_manifest *m, int base); /* the next base's index, or kept_count */
-int64_t aof_manifest_kept_end(const struct aof_manifest *m, int base); /* its last moment */
-void aof_manifest_release_kept(struct aof_manifest *m, int base);      /* it and its increments are deleted */
-void aof_manifest_release_all(struct aof_manifest *m);                 /* and `base` serves no history */
+int64_t aof_manifest_kept_end(const struct aof_manifest *m, int base); /* the base's last moment */
+void aof_manifest_release_kept(struct aof_manifest *m, int base); /* deletes the base and its increments */
+void aof_manifest_release_all(struct aof_manifest *m); /* also ends the history of the current base */
 uint64_t aof_manifest_kept_bytes(const struct aof_manifest *m);
 
 static inline const char *aof_manifest_last(const struct aof_manifest *m) {

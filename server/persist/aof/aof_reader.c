@@ -243,7 +243,8 @@ static enum aof_item fail_in_room(struct aof_reader *r) {
     return fail(r, AOF_MALFORMED, "something stands in the middle of room that was not used");
 }
 
-/* The last line of room has its own offset, which an edit changes. In the edited part, it is any comment. */
+/* The last line of preallocated room states its own offset, which an edit shifts. In the edited part, such a
+ * line counts as an ordinary comment. */
 static enum aof_room_line parse_room(const struct aof_reader *r, struct slice line, int64_t next) {
     if (r->at < r->edit_end) return AOF_NO_ROOM;
     enum aof_room_line room = aof_room_parse(line, next);
@@ -390,7 +391,7 @@ struct search {
     bool has_zeros;             /* between the fault and the place that is looked at */
     struct aof_reader commands; /* from the fault on, without checksums */
     enum aof_item item;         /* the latest of that reader */
-    struct aof_behind in_cut;   /* the first moved group in a command that the file's end cuts */
+    struct aof_behind in_cut;   /* the first moved group inside a command that the file's end cuts off */
     int error;
     struct aof_behind *out;
 };

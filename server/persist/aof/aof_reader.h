@@ -68,7 +68,7 @@ struct aof_reader {
     bool refuted;
     int64_t group_end; /* its end: what lies before it is verified; 0: none yet */
     int64_t ours_end;  /* the same, with the times that stand right behind it */
-    int64_t edit_end;  /* the commands before it have no valid checksum; it counts as a group's end */
+    int64_t edit_end;  /* the end of an edited part, which has no valid checksum; counts as a group's end */
     int64_t shift;     /* of the groups that follow */
     int64_t time_s;
     struct aof_point point;
@@ -111,7 +111,7 @@ struct aof_source {
 int aof_verify(const struct aof_source *source, const struct aof_group *g);
 struct aof_behind {
     int64_t first; /* offset of the first line that verifies; -1: none */
-    int64_t proof; /* of the first that shows that no power cut has caused the fault; -1: none */
+    int64_t proof; /* offset of the first line that rules out a power cut as the fault's cause; -1: none */
     int64_t shift; /* of the group at `first` */
 };
 /* 0 or a negative errno. */

@@ -167,7 +167,8 @@ static void install_work(struct io_job *job) {
     struct aof_rewrite *w = LIST_OWNER(job, struct aof_rewrite, install_job);
     const struct aof_place *p = &w->aof->place;
     w->size = size_of(p, w->temp);
-    if (w->measures_kept) { /* no later file continues it, so a wrong size only ends its moments early */
+    /* No later file continues the last kept increment, so a wrong size only ends its moments early. */
+    if (w->measures_kept) {
         struct aof_file *last = &w->next.kept[w->next.kept_count - 1];
         last->bytes = MAX(size_of(p, last->name), 0);
     }
@@ -256,9 +257,8 @@ static void install_done(struct io_job *job) {
     a->stats.rewrite_base_size = w->size + (w->has_increment ? a->journal.size : 0);
     struct origin *origin = &a->parts.persist->origin;
     if (!w->has_increment) origin->era = origin_next_era(origin, w->size); /* snapshots go on alone */
-    if (w->has_increment && a->state == AOF_STOPPING && !a->gap.is_open)
-        a->published =
-            true; /* too late to abort: these files are closed like any others, and end their era */
+    /* During a stop it is too late to abort, so these files are closed like any others, and end their era. */
+    if (w->has_increment && a->state == AOF_STOPPING && !a->gap.is_open) a->published = true;
     if (w->has_increment) aof_promise(a);
     done(w);
 }
@@ -374,8 +374,8 @@ static void begin_walk(struct aof_rewrite *w) {
     ks->levels_since_rewrite = 0;
     w->rdb = w->aof->conf.use_rdb_preamble;
     w->since_s = w->anew || w->aof->manifest.since_s ? ks->history.latest_s : 0;
-    if (w->anew && w->since_s)
-        w->since_s = MAX(w->since_s, ks->now_ms / 1000); /* it had other data until now */
+    /* Before a rewrite that begins anew, the server had other data. */
+    if (w->anew && w->since_s) w->since_s = MAX(w->since_s, ks->now_ms / 1000);
     w->aof->walking = true;
     save_points_forget_writes(w->aof->parts.persist);
     if (w->rdb)

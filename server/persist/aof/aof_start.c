@@ -148,8 +148,8 @@ static void note_stray(void *owner, const char *name) {
     if (incr) aof_manifest_add_incr(&s->found, name, incr);
 }
 
-/* Also keeps new files from taking the names that it finds. Only beside a manifest that is the folder's only
- * one is a file that it does not name known to be the leftover of a crash. */
+/* Also keeps new files from taking the names of the stray files. A file that the manifest does not name is
+ * known to be a crash's leftover only if that manifest is the folder's only one. */
 static struct stray find_strays(struct aof *a) {
     struct aof_manifest *m = &a->manifest;
     struct stray s = {.aof = a};
@@ -329,10 +329,10 @@ static void adopt_snapshot(struct aof *a, const struct aof_summary *files) {
     must(a->adoption == NULL && a->load == NULL);
     struct aof_adoption *adoption = a->adoption = mem_zalloc(sizeof(*adoption));
     bool later = manifest_has_files(a);
-    bool has_history = a->keeper && a->manifest.since_s; /* which no snapshot replaces */
+    bool has_history = a->keeper && a->manifest.since_s; /* no snapshot replaces a history */
     adoption->keeps_old_files =
         later && (has_history || !snapshot_continues(files, &a->parts.persist->found));
-    aof_manifest_release_all(&a->manifest); /* the writes since their end have no stamps */
+    aof_manifest_release_all(&a->manifest); /* the writes since the files' end have no stamps */
     if (adoption->keeps_old_files) aof_manifest_drop_files(&a->manifest, 0);
     aof_manifest_new_base(&a->manifest, a->place.prefix, true);
     aof_manifest_retire_incrs(&a->manifest, 0);

@@ -158,7 +158,7 @@ static void on_synced(struct io_file_op *op) {
     j->unsynced_next_us = 0;
     bool is_due = j->policy == JOURNAL_SYNC_EVERYSEC && j->unsynced_since_us &&
                   io_now_us(j->io) - j->unsynced_since_us >= SECOND_US;
-    /* The two seconds count from a write's reply, and those of all unsynced writes have been held. */
+    /* The two seconds count from a write's reply, and the replies of all unsynced writes have been held. */
     if (j->unsynced_since_us && j->safe <= j->synced) j->unsynced_since_us = io_now_us(j->io);
     look_at_safe(j);
     end_rotation(j);
@@ -345,8 +345,8 @@ static bool is_gathering(const struct journal *j) {
  * is a wake-up too, and is needed only when the records stop. */
 
 #define BATCH_US    10000
-#define BATCH_BYTES (32 << 10) /* beside these, the wake-ups cost little */
-#define AWAITED_US  100000     /* so long after a wait, the next one is expected */
+#define BATCH_BYTES (32 << 10) /* a group this large is written at once; wake-ups cost little beside it */
+#define AWAITED_US  100000     /* no batching for this long after a wait, because another wait is expected */
 
 static bool is_batching(const struct journal *j) {
     if (!j->may_batch || syncs_each_group(j) || j->rotation != JOURNAL_STAYS) return false;
@@ -355,14 +355,14 @@ static bool is_batching(const struct journal *j) {
            now_us >= j->awaited_us + AWAITED_US;
 }
 
-/* The timer brings another turn, if the journal has had its part of this one. */
+/* Setting the timer causes another turn, in case the journal's part of this turn is over. */
 void journal_note_wait(struct journal *j) {
     if (!j->may_batch) return;
     j->awaited_us = io_now_us(j->io);
     if (j->state == JOURNAL_IDLE && io_timer_is_set(&j->timer)) io_timer_set(j->io, &j->timer, j->awaited_us);
 }
 
-/* --- taking off and landing --- */
+/* --- starting and completing writes --- */
 
 /* What earlier turns left open does not wait for the end of this one, which may have hundreds of requests to
  * run first. (Callbacks come between units.) */
@@ -464,7 +464,7 @@ static void on_written(struct io_file_op *op) {
 
 static void on_timer(struct io_timer *timer) {
     struct journal *j = LIST_OWNER(timer, struct journal, timer);
-    /* Otherwise a batch, or the wait for company, is over: the end of this turn sees to it. */
+    /* In other states, the timer ends a wait for more records, and the end of this turn writes them. */
     if (j->state == JOURNAL_WAITING || j->state == JOURNAL_DELAYED) take_off(j);
 }
 

@@ -78,7 +78,7 @@ struct journal {
     int64_t took_off_us, landed_us, gather_until_us;
     double flight_us, return_us; /* means: of a flight; until as many came as had landed */
 
-    bool may_batch;     /* set by the owner: what is appended needs no reply (journal.c, "batches") */
+    bool may_batch;     /* set by the owner: no reply waits for the appended records (journal.c, "batches") */
     int64_t awaited_us; /* of the latest journal_note_wait */
 
     bool seal_wanted; /* journal_seal_with was refused: the next group waits for the beginning of a turn */

@@ -67,7 +67,8 @@ void aof_put_time(struct buf *out, int64_t seconds) {
 
 #define NO_STREAM "-"
 
-/* Without pipelining, each write has a group of its own, and often a point. So neither uses printf. */
+/* Without pipelining, each write has a group of its own, and often a #REPL line. So these lines are written
+ * without printf. */
 static char *put_number(char *at, int64_t number) {
     *at++ = ' ';
     return at + num_format_int64(at, number);

@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 #define NAMES_MAX  8
-#define LIST_BYTES 400 /* then a list ends */
+#define LIST_BYTES 400 /* a list is cut off at this length */
 
 /* --- *.rdb files in the folder, and *.manifest files one level below it --- */
 

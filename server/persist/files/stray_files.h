@@ -15,7 +15,7 @@ void stray_files_log(struct io *io, struct logger *log, const char *folder);
 /* Logs the snapshots that second servers have left beside the snapshot `name`, and removes the lock files of
  * those that were killed. */
 void stray_files_meet_second_servers(struct file_locks *locks, const char *folder, const char *name);
-/* Adds this entry of the folder to a list if it has lost against another file, and waits for an operator. */
+/* Appends this entry of the folder to `list` if it is a data file that was set aside for the operator. */
 void stray_files_list_if_set_aside(struct io *io, const char *folder, const char *name, struct buf *list);
 
 #endif

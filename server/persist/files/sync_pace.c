@@ -16,7 +16,8 @@ int64_t sync_pace_due_at(const struct sync_pace *pace) {
 
 /* A step at most doubles, because one short sync may have met an empty queue. */
 void sync_pace_note(struct sync_pace *pace, int64_t size, int64_t took_us) {
-    /* No smaller step could shorten the sync of a smallest one, so the latency may have risen. */
+    /* A sync of the smallest step cannot be shortened, so its duration becomes the new latency, even if that
+     * is higher. */
     if (step_bytes(pace) == STEP_BYTES_MIN || took_us < pace->shortest_us) pace->shortest_us = took_us;
     int64_t wanted_us = pace->shortest_us + QUEUE_US;
     int64_t fitting_bytes = step_bytes(pace) * wanted_us / num_clamp(took_us, wanted_us / 2, INT64_MAX);

@@ -24,7 +24,7 @@
 #include <sys/param.h>
 
 #define WINDOW_FULL  ((size_t)4 << 20)
-#define WINDOW_SHARE 32 /* of a small container instead */
+#define WINDOW_SHARE 32 /* in a small container, the window is this fraction of the server's memory */
 #define STEP_BUDGET  64 /* keys or elements */
 
 struct rdb_receiver {

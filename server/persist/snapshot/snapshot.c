@@ -42,7 +42,7 @@
 #define QUEUE_BYTES                                                                                          \
     (8 << 20)          /* while so much waits for the helper (or less, by the conf), the walk rests          \
                         */
-#define QUEUE_SHARE 16 /* of a small container instead */
+#define QUEUE_SHARE 16 /* in a small container, the queue is this fraction of the server's memory */
 #define NO_DATABASE (-1)
 
 struct chunk {

@@ -42,7 +42,7 @@ static void follow_save(struct reclaim *r) {
     else if (p->stats.failures != r->failures)
         end(r, r->aof->state == AOF_ON ? "snapshot-failed" : "failed");
     else if (p->snapshot == NULL)
-        persist_save_soon(p); /* it may have been cancelled */
+        persist_save_soon(p); /* the save may have been cancelled */
 }
 
 static void begin_rewrite(struct reclaim *r) {

@@ -15,11 +15,11 @@ struct reclaim {
     struct aof *aof; /* borrowed */
     enum reclaim_stage stage;
     bool is_forced;
-    bool rests_journal; /* it tries no failed write again, which would take the freed space */
-    const char *status; /* of the latest one, for INFO; NULL: there was none */
+    bool rests_journal; /* the journal retries no failed write, which would take the freed space */
+    const char *status; /* of the latest reclaim, for INFO; NULL: there was none */
     uint64_t successes; /* the rewrites or saves before this stage */
     uint64_t failures;  /* likewise */
-    struct texts paths; /* the job's */
+    struct texts paths; /* the files that the job deletes */
     struct io_job job;
 };
 

@@ -27,8 +27,8 @@
 
 /* --- the size of the next snapshot or base --- */
 
-/* With every value in memory, and none compressed. File sizes are divided by it, so it has a minimum: the
- * used memory of a small server is an estimate that can touch 0. */
+/* The size of the data with every value in memory, and none compressed. File sizes are divided by it, so it
+ * has a minimum: the used memory of a small server is an estimate that can touch 0. */
 static uint64_t data_bytes(const struct space_watch *w) {
     struct memory_facts f = budget_facts(w->aof->parts.keyspace->budget);
     return MAX(f.used + f.cold + compression_saved_bytes(w->compression), DATA_BYTES_MIN);
@@ -79,7 +79,7 @@ struct space_probe {
     char *folder, *snapshot_name, *aof_folder, *aof_prefix, *values_folder;
     uint64_t maxdisk;
     struct space data, values; /* id 0: not measured */
-    const char *listed;        /* the folder */
+    const char *listed;        /* the folder that is being listed */
     struct buf set_aside_files;
     uint64_t temporary_bytes;
     uint64_t kept_bytes, deletions; /* of the append-only file */
@@ -172,8 +172,8 @@ static void warn_of_values(struct space_watch *w, const struct space_probe *p) {
                 p->values.id == p->data.id ? " beside the data files" : "");
 }
 
-/* The files that `history` keeps are no part of the peak, because they give way. A deletion during the probe
- * would count twice. */
+/* The files that `history` keeps are no part of the peak, because they are deleted when space is short. A
+ * deletion during the probe would count twice. */
 static uint64_t find_kept_excess(const struct space_watch *w, const struct space_probe *p) {
     const struct aof *a = w->aof;
     if (p->data.id == 0 || p->kept_bytes == 0 || a->deletion || a->deletions != p->deletions) return 0;

@@ -19,16 +19,16 @@ struct space_watch {
 
     /* The latest snapshot or base had `file_bytes` for data of `data_bytes`. 0: no data is loaded yet. */
     uint64_t file_bytes, data_bytes;
-    uint64_t begun_data_bytes; /* when the one under way began; 0: none is */
-    uint64_t saves, rewrites;  /* that are measured */
+    uint64_t begun_data_bytes; /* the data's size when the running snapshot or rewrite began; 0: none runs */
+    uint64_t saves, rewrites;  /* the counts of those that have been measured */
 
-    struct space_probe *probe; /* owned; NULL unless it is out */
+    struct space_probe *probe; /* owned; NULL unless a probe is running */
     int64_t probed_us;
     uint64_t probed_changes;
     struct space found[2];
     unsigned found_count;
     struct buf set_aside_files;
-    uint64_t kept_excess_bytes; /* so much of the history must go */
+    uint64_t kept_excess_bytes; /* this many bytes of the history's files must be deleted */
     bool has_warned_of_files;
     uint64_t warned_maxdisk;
 };

@@ -1,13 +1,15 @@
 /* See numbered.h. A request gets a receipt if it has changed something, or if it is a further attempt. So
- * does a write that changed nothing, if its reply is small. Any other is only noted among the unsent reads.
+ * does a write that changed nothing, if its reply is small. Any other request is only noted among the unsent
+ * reads.
  *
- * Sessions are read with a renewal of their time to live. That can run again, and changes no value. So it
- * gives no long reply a receipt, which would write the session to the stream and the file at each read.
+ * Applications read a web session and renew its TTL in one request. Such a request can run again, and changes
+ * no value. So it gets no receipt if its reply is long; otherwise each read would write the value to the
+ * replication stream and the append-only file.
  *
  * Other long replies are mostly reads beside a small write, and share an allowance. Beyond it, a receipt only
- * says that the request has run. A request that takes data needs no allowance: its reply is the only copy.
- * It takes data if a command removes something, and it or an earlier command has returned data. So LRANGE
- * before LTRIM counts, and LRANGE after LTRIM does not. */
+ * says that the request has run. A request that takes data needs no allowance: its reply is the only copy. It
+ * takes data if a command removes something, and it or an earlier command has returned data. So LRANGE before
+ * LTRIM counts, and LRANGE after LTRIM does not. */
 #include "server/receipts/core/numbered.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
@@ -19,7 +21,7 @@
 #include <sys/param.h>
 
 #define OUTLINE_BYTES 64 /* a shorter reply takes less room in its run's record than its outline does */
-#define WHOLE_COPIES  6  /* of a whole reply, in the table and in the buffers of the stream and the file */
+#define WHOLE_COPIES  6  /* copies of a reply in the table, and in the stream's and the file's buffers */
 
 void numbered_start(struct receipt_table *t, struct session *s, struct receipt_sender *sender,
                     uint64_t number) {
@@ -89,7 +91,7 @@ static inline struct slice read_output(struct receipt_table *t, struct session *
     return (struct slice){s->reply.last->bytes + (start - last_chunk), len};
 }
 
-/* These hand data out too, but their declared flags are those of Redis, which do not say so. */
+/* These commands take data too, but their declared flags are those of Redis, which do not say so. */
 static inline bool is_undeclared_taker(const struct command_spec *spec) {
     return spec->id == CMD_XCLAIM || spec->id == CMD_JSON_ARRPOP;
 }
@@ -160,7 +162,8 @@ void numbered_note_command(struct numbering *n, const struct call *call, bool ha
         (has_changed && ((n->has_read && command_takes_data(call->spec)) || is_undeclared_taker(call->spec)));
 }
 
-/* Those of the commands that it has run, or else its own. */
+/* The hashes of the request's keys. For an EXEC or a script, those are the keys of the commands that it has
+ * run. */
 static inline const uint64_t *hashes_of(const struct call *call, size_t *count) {
     const struct key_hashes *known = &call->hashes;
     struct numbering *n = call->session->numbering;
@@ -187,7 +190,8 @@ uint64_t numbered_read_since(const struct numbering *n, size_t offset) {
     return read && read->start >= n->collected + offset ? read->number : 0;
 }
 
-/* Its reply has left the output, so it counts as sent and as passed. But the proxy lacks that reply. */
+/* A postponed reply has left the output buffer, so its read counts as sent and as `passed`. But the proxy
+ * does not have the reply yet. */
 static void keep_postponed_read(struct session *s, uint64_t number, struct slice reply) {
     const struct numbering *n = s->numbering;
     if (receipt_find(n->sender, number) == NULL && is_final(reply) &&
@@ -197,17 +201,17 @@ static void keep_postponed_read(struct session *s, uint64_t number, struct slice
 
 /* --- around a request --- */
 
-/* It grows with every change, also one that only the journal shows. */
+/* A counter that grows with every change, also one that only the journal shows. */
 static inline uint64_t changes_of(const struct keyspace *ks) {
     return ks->dirty + ks->unit.effects + ks->unit.journal_position + ks->unit.stream_position;
 }
 
-/* It grows with every change that the append-only file gets. */
+/* A counter that grows with every change that the append-only file gets. */
 static inline uint64_t writes_of(const struct keyspace *ks) {
     return ks->dirty + ks->unit.journal_position;
 }
 
-/* It grows with every change but a renewal of a key's time to live. */
+/* A counter that grows with every change except the renewal of a key's TTL. */
 static inline uint64_t others_of(const struct keyspace *ks) {
     return ks->dirty + ks->unit.effects - ks->unit.renewals;
 }
@@ -230,7 +234,7 @@ inline bool numbered_before(struct receipt_table *t, struct session *s, const st
         session_close(s, false);
         return false;
     }
-    if (unlikely(is_busy) || spec->id == CMD_CLIENT) return true; /* it changes no data */
+    if (unlikely(is_busy) || spec->id == CMD_CLIENT) return true; /* the command changes no data */
     n->may_write = true;
     n->runs_commands = runs_commands(spec);
     n->has_own_run = !may_share_run(spec);
@@ -245,8 +249,8 @@ inline bool numbered_before(struct receipt_table *t, struct session *s, const st
     return true;
 }
 
-/* A pop may wait for longer than the horizon is old, so the successors must know its sender. A coordinator
- * writes its receipts itself. */
+/* A blocked pop may be older than the horizon, so the successors must know its sender. A coordinator writes
+ * its receipts itself. */
 static __attribute__((noinline)) void after_waiting_began(struct receipt_table *t, const struct call *call) {
     struct session *s = call->session;
     const struct numbering *n = s->numbering;

@@ -12,18 +12,18 @@
 #include "server/receipts/core/table.h"
 #include "server/receipts/core/unsent_reads.h"
 
-/* Of a session with SESSION_NUMBERED. */
+/* The state of a session with SESSION_NUMBERED. */
 struct numbering {
     struct receipt_table *table;   /* borrowed */
     struct receipt_sender *sender; /* borrowed */
     uint64_t number;               /* of its latest request */
     struct {
-        uint64_t at; /* the request with this number is a further attempt of that one: */
+        uint64_t at; /* the request with this number is a further attempt of the request `name` */
         struct receipt_name name;
-        int64_t age_ms, told_ms; /* how old that was, and when */
+        int64_t age_ms, told_ms; /* the first attempt's age, and when the proxy reported that age */
         bool precedes_write;     /* its client has sent a later write that may change its keys */
     } repeat;
-    /* Positions in all its output: */
+    /* Positions in the connection's total output: */
     uint64_t collected; /* what the connection has taken from the session's writer */
     uint64_t rewritten; /* replies before this one may have been replaced */
     struct unsent_reads reads;
@@ -31,21 +31,21 @@ struct numbering {
     /* Of the running request: */
     uint64_t reply_start, changes_before, others_before, renewals_before, effects_before, writes_before;
     bool may_write, has_own_run;
-    bool runs_commands;  /* it is an EXEC or a script */
-    bool has_read;       /* one of those commands has returned data, */
-    bool takes;          /* and data was removed then or later */
-    bool only_publishes; /* it has published, and changed no data */
-    bool has_receipt;    /* already, with an outline */
-    struct buf holes;    /* the struct outline_hole of what it has taken, by resp_writer_bytes */
-    struct buf hashes;   /* of its keys, unless the batch has them all */
+    bool runs_commands;  /* the request is an EXEC or a script */
+    bool has_read;       /* one of its commands has returned data */
+    bool takes;          /* data was removed by that command or a later one */
+    bool only_publishes; /* the request has published, and changed no data */
+    bool has_receipt;    /* the request already has a receipt, with an outline */
+    struct buf holes;    /* a struct outline_hole for each piece taken, at offsets of resp_writer_bytes */
+    struct buf hashes;   /* of the request's keys, unless the batch has them all */
 };
 
-/* Both are borrowed. The session's current request has this number. */
+/* `t` and `sender` are borrowed. `number` is that of the session's current request. */
 void numbered_start(struct receipt_table *t, struct session *s, struct receipt_sender *sender,
                     uint64_t number);
 void numbered_stop(struct receipt_table *t, struct session *s);
 
-/* That of the first attempt of the session's current request. */
+/* The name of the session's current request, which is that of its first attempt. */
 static inline struct receipt_name numbered_name(const struct numbering *n) {
     return n->repeat.at == n->number ? n->repeat.name : (struct receipt_name){n->sender->id, n->number};
 }
@@ -59,8 +59,8 @@ void numbered_end_run(struct receipt_table *t);
 
 /* --- for dispatch --- */
 
-/* Around each attempt to run a request. `spec` may be NULL. After false, the session is closed instead.
- * `is_busy`: the script of another session has yielded. */
+/* Call these around each attempt to run a request. `spec` may be NULL. If numbered_before returns false, the
+ * session is closed instead. `is_busy` says that the script of another session has yielded. */
 bool numbered_before(struct receipt_table *t, struct session *s, const struct command_spec *spec,
                      bool is_busy);
 void numbered_after(struct receipt_table *t, const struct call *call, bool is_busy);

@@ -18,7 +18,7 @@ struct outline_hole {
 /* Appends the outline. The holes are in order, and none is empty. */
 void outline_put(struct buf *out, struct slice reply, const struct outline_hole *holes, size_t count);
 
-/* One that is being filled. Zero-initialised, it has no hole. */
+/* An outline that is being filled. A zero-initialised one has no hole. */
 struct outline {
     struct buf text;
     struct fields rest; /* of the text */

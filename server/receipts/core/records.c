@@ -15,8 +15,8 @@
 
 #define HEAD           STATE_RECEIPTS " "
 #define LETTER_AT      (sizeof(HEAD) - 1)
-#define NOT_FOR_FILE   ('a' - 'A')        /* is added to the letter */
-#define KEPT_BYTES_MAX ((size_t)64 << 10) /* of an empty record's buffer */
+#define NOT_FOR_FILE   ('a' - 'A')        /* added to a record's letter, it makes the letter lowercase */
+#define KEPT_BYTES_MAX ((size_t)64 << 10) /* the most capacity that an empty record's buffer keeps */
 #define SECOND_US      1000000
 #define DROPS_AT_ONCE  8
 
@@ -137,7 +137,7 @@ void receipt_table_note(struct receipt_table *t, struct receipt_sender *s, uint6
     receipt_store(t, s, number, RECEIPT_REPLY, reply);
 }
 
-/* A longer receipt among the noted ones has its record already. */
+/* Receipts above RECEIPT_SMALL_BYTES are skipped, because they have been journaled already. */
 static void put_noted(struct receipt_table *t, struct receipt_sender *s) {
     for (const struct receipt_entry *e = receipt_sender_from(s, s->first_noted);
          e && e < s->entries + s->count; e++)
@@ -205,8 +205,8 @@ void receipt_table_add_outlined(struct receipt_table *t, struct receipt_sender *
 
 /* --- dropping --- */
 
-/* A sender that the file lacks gets the file's horizon at a restart. Its pop may have waited for longer than
- * that horizon is old, so the file must have the sender before the horizon moves. */
+/* A sender that the append-only file lacks gets the file's horizon at a restart. The sender's blocked pop may
+ * be older than that horizon, so the file must have the sender before the horizon moves. */
 static void journal_drop(struct receipt_table *t, const struct receipt_sender *s) {
     bool is_for_file = !list_linked(&s->not_in_file) || needs_ordinary_records(t);
     while (is_for_file && !list_empty(&t->not_in_file)) {
@@ -218,7 +218,8 @@ static void journal_drop(struct receipt_table *t, const struct receipt_sender *s
     journal_record(t, &t->record, is_for_file);
 }
 
-/* A sender that has no connection was not used after `used_us`, unless this server did not lead then. */
+/* A sender that has no connection was not used after `used_us`, unless this server was not the primary
+ * then. */
 static bool drop_oldest(struct receipt_table *t) {
     struct receipt_sender *s = LIST_OWNER(t->unused.next, struct receipt_sender, unused);
     int64_t unused_us = io_elapsed_us(t->io) - MAX(s->used_us, t->not_leading_us);
@@ -347,7 +348,8 @@ static bool load_record(struct receipt_table *t, struct slice text) {
     return is_for_file;
 }
 
-/* No command follows an item of a snapshot. Release 0.6.0 saves an outline as it has got it. */
+/* No command follows an item of a snapshot, so an outline stays unfilled. Release 0.6.0 saves outlines as it
+ * has received them. */
 static void load(void *table, struct slice text) {
     load_record(table, text);
     close_outline(table);
@@ -357,7 +359,7 @@ static void replay(void *table, struct slice text, bool from_primary) {
     struct keyspace *ks = ((struct receipt_table *)table)->keyspace;
     if (!load_record(table, text)) return;
     state_journal(ks, &receipt_table_state, text);
-    ks->dirty--; /* it is no reason to save */
+    ks->dirty--; /* a receipt is no reason to save a snapshot */
 }
 
 void receipt_table_write(struct receipt_table *t, uint64_t id, uint64_t number, enum receipt_kind kind,
@@ -392,8 +394,8 @@ static void each(void *table, state_visitor *visit, void *arg) {
     buf_deinit(&text);
 }
 
-/* The next data may come from a release that keeps no receipts. If it has a horizon, that replaces this one.
- */
+/* The next data may come from a release that keeps no receipts. If that data has a horizon, it replaces the
+ * one set here. */
 static void clear(void *table) {
     struct receipt_table *t = table;
     struct slice key;

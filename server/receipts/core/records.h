@@ -12,11 +12,12 @@
 /* Its owner is the table. */
 extern const struct state_kind receipt_table_state;
 
-/* Call between requests, while a proxy is connected and the data is loaded. Has the horizon stored. */
+/* Call between requests, while a proxy is connected and the data is loaded. From then on, the files store the
+ * horizon. */
 void receipt_table_begin_use(struct receipt_table *t);
 /* Call after loading files to which an older release may have appended writes. Moves the horizon to now. */
 void receipt_table_distrust(struct receipt_table *t);
-/* Call in each tick in which the server is not a primary. Proxies need time to ask a new one. */
+/* Call in each tick in which the server is not a primary. Proxies need time to inquire at a new primary. */
 void receipt_table_follow(struct receipt_table *t);
 
 /* Adds a receipt that needs no record until its sender's next write, because its request has changed nothing.
@@ -26,25 +27,27 @@ void receipt_table_note(struct receipt_table *t, struct receipt_sender *s, uint6
 
 /* --- these change the table, and add to the next record --- */
 
-/* Says only the sender's state. */
+/* Records only the sender's state, without a receipt. */
 void receipt_table_mention(struct receipt_table *t, struct receipt_sender *s, bool is_for_file);
 void receipt_table_add(struct receipt_table *t, struct receipt_sender *s, uint64_t number,
                        enum receipt_kind kind, struct slice contents, bool is_for_file);
 /* Takes a long reply's length from the allowance of RECEIPT_BYTES_MAX a second, unless too little is left. */
 bool receipt_table_allow(struct receipt_table *t, size_t len);
-/* For a reply within that allowance. The file gets the reply only if no replica can keep it. */
+/* For a reply within that allowance. The append-only file gets the reply only if no replica can keep it. */
 void receipt_table_add_read(struct receipt_table *t, struct receipt_sender *s, uint64_t number,
                             struct slice reply, bool is_for_file);
-/* The file gets nothing, so after a restart the request counts as absent. Requires FOLLOWERS_CURRENT. */
+/* The append-only file gets nothing, so after a restart the request counts as absent. Requires
+ * FOLLOWERS_CURRENT. */
 void receipt_table_add_for_replicas(struct receipt_table *t, struct receipt_sender *s, uint64_t number,
                                     struct slice reply);
 /* Takes the reply, and journals its outline at once. The command's records must follow. */
 void receipt_table_add_outlined(struct receipt_table *t, struct receipt_sender *s, uint64_t number,
                                 struct buf *reply, const struct outline_hole *holes, size_t hole_count);
-/* Journals that record behind all earlier ones. No transaction of the unit may have begun. */
+/* Journals the record that was built, after all earlier records. No transaction of the unit may have
+ * begun. */
 void receipt_table_flush(struct receipt_table *t);
 
-/* Instead of those: journals one receipt as a record of the current unit, which the caller ends. */
+/* Bypasses that record: journals one receipt as a record of the current unit, which the caller ends. */
 void receipt_table_write(struct receipt_table *t, uint64_t id, uint64_t number, enum receipt_kind kind,
                          struct slice contents);
 /* Offers each draft to `complete`, which returns RECEIPT_DRAFT to leave it. The caller ends the unit. */

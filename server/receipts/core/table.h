@@ -43,18 +43,18 @@ struct receipt_entry {
 struct receipt_sender {
     uint64_t id;
     uint64_t received; /* the proxy has the replies up to this number, so their receipts are gone */
-    /* A request up to this number may have changed nothing, and then been passed by a write of its key. */
+    /* A request up to this number may be a read without a receipt whose key a later write has changed. */
     uint64_t passed;
     uint64_t first_noted;    /* the receipts from this number on may not be journaled yet; 0: all are */
     uint64_t last_in_file;   /* the append-only file has no receipt above this number */
     int64_t horizon_ms;      /* the table's, when this server first heard of the sender */
     bool is_fenced;          /* its connection may write no more */
-    bool is_data;            /* the replicas know of it */
-    struct link not_in_file; /* in the table's list, while it is data that the append-only file lacks */
+    bool is_data;            /* the sender has been journaled, so the replicas know of it */
+    struct link not_in_file; /* in the table's list, while the sender is journaled but not in the AOF */
     struct session *session; /* its connection to this server, or NULL */
     struct link unused;      /* in the table's list, while it has no session */
     int64_t used_us;
-    uint64_t repeated_by;          /* the sender on which one of its requests blocks again, or 0 */
+    uint64_t repeated_by; /* the id of the sender on which a repeat of its request is blocked, or 0 */
     struct receipt_entry *entries; /* owned; sorted by number */
     uint32_t count, cap;
 };
@@ -63,7 +63,7 @@ struct receipt_sender {
 enum receipt_followers {
     FOLLOWERS_NONE,
     FOLLOWERS_CURRENT,
-    FOLLOWERS_OLDER, /* one is of release 0.6.0 or older, which needs whole receipts in ordinary records */
+    FOLLOWERS_OLDER, /* a member runs release 0.6.0 or older, and needs whole receipts in ordinary records */
 };
 
 struct receipt_table {
@@ -76,7 +76,7 @@ struct receipt_table {
     struct link unused; /* least recently used first */
     struct link not_in_file;
     int64_t horizon_ms;
-    size_t bytes, booked_bytes; /* of all senders and receipts; with the map */
+    size_t bytes, booked_bytes; /* of all senders and receipts; booked_bytes includes the map */
     struct buf drafts;          /* the struct receipt_name of entries that may be drafts */
     struct buf reply;           /* scratch space of numbered.c */
 
@@ -85,8 +85,8 @@ struct receipt_table {
     int64_t not_leading_us;         /* when the server was last a replica, or loading */
     int64_t allowed_us;             /* the allowance of long reads is spent up to this time */
     struct receipt_sender *writing; /* whose record is being built, or NULL */
-    uint64_t base;                  /* of the numbers in that record */
-    bool is_for_file;               /* that record */
+    uint64_t base;                  /* the numbers in that record are relative to this one */
+    bool is_for_file;               /* that record also goes to the append-only file */
     struct buf record;
     struct buf reads; /* a second record of that sender, which only the replicas get; may be empty */
     struct receipt_name outlined; /* the receipt that `outline` completes */
@@ -115,7 +115,7 @@ static inline struct slice receipt_contents(const struct receipt_entry *e) {
 struct receipt_sender *receipt_sender_find(const struct receipt_table *t, uint64_t id);
 /* Adds the sender if needed, and counts as a use of it. */
 struct receipt_sender *receipt_sender_get(struct receipt_table *t, uint64_t id);
-/* With NULL, the sender may be freed. */
+/* If `session` is NULL, the sender may be freed. */
 void receipt_sender_set_session(struct receipt_table *t, struct receipt_sender *s, struct session *session);
 void receipt_sender_release(struct receipt_table *t, struct receipt_sender *s, uint64_t received);
 /* Removes its receipts. A sender with a connection stays, and so does its fence; any other is freed. */

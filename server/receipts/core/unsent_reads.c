@@ -3,7 +3,7 @@
 #include "common/base/mem.h"
 
 #define CAP_MIN 16
-#define CAP_MAX 16384 /* beyond that, the oldest count as sent */
+#define CAP_MAX 16384 /* beyond this many reads, the oldest count as sent */
 
 static struct unsent_read *at(const struct unsent_reads *u, uint64_t position) {
     return &u->ring[position & (u->cap - 1)];
@@ -45,7 +45,7 @@ void unsent_reads_take(struct unsent_reads *u, uint64_t hash, bool only_renews,
     for (uint32_t i = at(u, hash)->newest; i - u->first < end - u->first; end = i, i = at(u, i)->previous) {
         struct unsent_read *read = at(u, i);
         if (read->hash != hash) continue;
-        /* An earlier write has seen it, and all before it. */
+        /* An earlier write has visited this read, and all before it. */
         if (read->len == 0 || (only_renews && read->was_renewed)) return;
         if (!only_renews || read->len <= UNSENT_READ_SHORT_BYTES) visit(arg, read);
         read->was_renewed = true;

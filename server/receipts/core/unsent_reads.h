@@ -15,28 +15,28 @@ struct unsent_read {
     uint64_t number, hash; /* of the request, and of one of its keys */
     uint64_t start;        /* of its reply, in all output of the connection */
     uint32_t len;
-    uint32_t previous; /* the position of the one before it in its bucket */
-    uint32_t newest;   /* that of the last one in the bucket that has this entry's index */
+    uint32_t previous; /* the position of the previous entry in the same bucket */
+    uint32_t newest;   /* the position of the newest entry in the bucket that has this entry's index */
     bool was_renewed;
 };
 
-/* A ring that is also a hash table. Positions only grow, and may wrap. Zero-initialised is empty. */
+/* A ring that is also a hash table. Positions only grow, and may wrap. A zero-initialised ring is empty. */
 struct unsent_reads {
     struct unsent_read *ring; /* owned */
     uint32_t cap, first, end;
 };
 
 void unsent_reads_deinit(struct unsent_reads *u);
-/* Forgets those whose replies begin before `sent`. Returns the oldest that remains, or NULL. */
+/* Forgets the reads whose replies begin before `sent`. Returns the oldest read that remains, or NULL. */
 const struct unsent_read *unsent_reads_trim(struct unsent_reads *u, uint64_t sent);
-/* For a ring that is full: makes room for one more. */
+/* Makes room for one more read in a full ring. */
 void unsent_reads_grow(struct unsent_reads *u, uint64_t sent);
 
 static inline bool unsent_reads_are_full(const struct unsent_reads *u) {
     return u->end - u->first == u->cap;
 }
 
-/* NULL if there is none. */
+/* Returns NULL if the ring is empty. */
 static inline const struct unsent_read *unsent_reads_newest(const struct unsent_reads *u) {
     return u->first == u->end ? NULL : &u->ring[(u->end - 1) & (u->cap - 1)];
 }
@@ -53,8 +53,8 @@ static inline void unsent_reads_add(struct unsent_reads *u, uint64_t number, uin
     bucket->newest = u->end++;
 }
 
-/* Calls `visit` for each one with this hash that no earlier call has visited. A write that
- * `only_renews` the key visits only short replies, as that to TTL. */
+/* Calls `visit` for each read with this hash that no earlier call has visited. If the write `only_renews` the
+ * key, only reads with short replies are visited, such as TTL. */
 void unsent_reads_take(struct unsent_reads *u, uint64_t hash, bool only_renews,
                        void (*visit)(void *arg, const struct unsent_read *read), void *arg);
 

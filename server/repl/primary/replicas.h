@@ -42,7 +42,7 @@ struct replica {
     /* Ticks of the second's timer since its last sign of life. A stall of this server is only one tick, so it
      * does not make the replica look silent. */
     unsigned silent_ticks;
-    bool has_acked; /* so it has loaded its snapshot; `acked` may still be 0 */
+    bool has_acked; /* the replica has loaded its snapshot; `acked` may still be 0 */
     int port;
     char *member;                 /* its member id, owned; NULL: it sent none */
     uint64_t epoch;               /* it links only to the primary of this epoch, by its own report */

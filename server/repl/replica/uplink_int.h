@@ -46,7 +46,7 @@ struct connection {
     struct buf out, sending;                       /* output that is queued, and output that is being sent */
     enum step asked[STEP_PSYNC + LINEAGE_IDS_MAX]; /* handshake requests that await a reply */
     unsigned asked_first, asked_count;
-    unsigned earlier_ids; /* of the stream's lineage, for which the primary has answered */
+    unsigned earlier_ids; /* the number of ids in the stream's lineage for which the primary has answered */
     uint64_t shared_end;  /* the primary has this server's stream up to here, as far as is known */
     bool foreign;         /* the primary is not Torc: it knows no members, and its ids encode no epoch */
 };

@@ -6,10 +6,10 @@
 #define MANY_ARGUMENTS 64 /* a call with fewer is not worth the estimate */
 #define CROWDED_SLOTS                                                                                        \
     24000                  /* leaves space for an estimate that is too low, and for a copy of the arguments */
-#define CALLS_MAX    20000 /* on all crowded stacks, as in Redis; it ends an endless recursion */
+#define CALLS_MAX    20000 /* the most calls on all full stacks, as in Redis; ends an endless recursion */
 #define FRESH_LEVELS 3     /* on a fresh stack: run_moved_call, the function, and fresh_stack_try */
 
-/* Runs on the fresh stack. The argument is the old one, which holds the call above its first slot. */
+/* Runs on the fresh stack. The argument is the old stack, which holds the call above its first slot. */
 static int run_moved_call(lua_State *fresh) {
     lua_State *old = lua_touserdata(fresh, 1);
     lua_xmove(old, fresh, lua_gettop(old) - 1);

@@ -179,7 +179,7 @@ void key_index_remove_next(struct key_index *index, uint32_t before) {
         must(*link != 0);
         link = &nodes[*link].child[table_key_compare(&nodes[id].key, &nodes[*link].key) > 0];
     }
-    /* Its two children are merged in its place. */
+    /* The removed node's two children are merged in its place. */
     uint32_t *parts = nodes[id].child;
     while (parts[0] && parts[1]) {
         bool side = priority(parts[1]) > priority(parts[0]);

@@ -26,8 +26,8 @@ struct key_node {
 
 /* Where a traversal stands. */
 struct key_cursor {
-    uint32_t latest;      /* the id of the key that it has last returned, or 0 */
-    uint32_t ids_visited; /* `ids_used` when it began */
+    uint32_t latest;      /* the id of the key that the traversal returned last, or 0 */
+    uint32_t ids_visited; /* `ids_used` when the traversal began */
 };
 
 struct key_index {

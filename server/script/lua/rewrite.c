@@ -58,7 +58,7 @@ struct scope {
     enum scope_kind kind;
     struct scope *function; /* the innermost one, possibly itself; NULL at the top level */
     bool is_arguments;      /* brackets or a table that call the value before them */
-    bool is_passed;         /* it is, or lies in, the arguments of a call that may run Lua code */
+    bool is_passed;         /* the scope is, or lies in, the arguments of a call that may run Lua code */
     struct expression expression;
     unsigned conditions, branches; /* `and` and `or` in the expression; `elseif` in the block */
     unsigned gotos;                /* and labels, of a function or the top level */

@@ -149,7 +149,7 @@ bool small_table_push_iterator(lua_State *L) {
 
 /* --- the layout --- */
 
-/* Follows an address only after another sample has confirmed its place. */
+/* Follows a pointer only after another sample has confirmed the pointer's offset. */
 static int probe(lua_State *L) {
     const struct jit_stack *stack = (struct jit_stack *)L;
     lua_createtable(L, 0, 2);

@@ -146,14 +146,15 @@ static struct key_index *attach_holder(lua_State *L, int table) {
     lua_setfield(L, -2, "__newindex");
     lua_pushvalue(L, -1);
     lua_setmetatable(L, table);
-    if (vm_of(L)->traversed) { /* it may have had a metatable before, and may get one again */
+    if (vm_of(L)->traversed) { /* the table may have had a metatable before, and may get one again */
         lua_pushnil(L);
         remember(L, table);
     }
     return index;
 }
 
-/* For a table with a metatable of its own. A traversal that began before it got that stays in its index. */
+/* For a table with a metatable of its own. A traversal that began before the table got the metatable stays in
+ * its index. */
 static bool keeps_jit_order(lua_State *L, int table, bool begins) {
     if (vm_slot_count(L, table) <= SORTED_SLOTS_MAX) return false;
     recall(L, table);
@@ -346,7 +347,7 @@ static int step_in_loop(lua_State *L) {
     if (advance(L, 1, LOOP_HOLDER, loop->index, &loop->cursor)) return 2;
     loop->index = NULL;
     lua_pushnil(L);
-    lua_copy(L, -1, LOOP_HOLDER); /* it must not keep the keys of a weak table alive */
+    lua_copy(L, -1, LOOP_HOLDER); /* the loop must not keep the keys of a weak table alive */
     return 1;
 }
 

@@ -48,8 +48,8 @@ struct vm {
     uint16_t random[3];         /* of math.random */
     lua_Alloc builtin_allocate; /* LuaJIT's allocator, if it accepts no other; else NULL */
     void *builtin_heap;
-    int crowded_calls;       /* on the stacks that fresh_stack.c has left */
-    size_t hash_mask_offset; /* of that field in LuaJIT's tables; 0: their layout is unknown */
+    int crowded_calls;       /* the calls that are active on the stacks that fresh_stack.c has left */
+    size_t hash_mask_offset; /* the offset of the hash mask in LuaJIT's tables; 0: their layout is unknown */
     bool has_small_tables;   /* see small_table.h */
     int traversed;           /* the registry's reference to a table of traversal.c, or 0; vm_tidy drops it */
 };

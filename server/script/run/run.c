@@ -575,7 +575,7 @@ int run_command(lua_State *L, bool raise) {
         r->has_own_time = true;
         request_clock_advance(call.keyspace, 1);
     }
-    if (unlikely(call.spec->acl & ACL_SEARCH)) r->is_stateless = false; /* it may move a cursor */
+    if (unlikely(call.spec->acl & ACL_SEARCH)) r->is_stateless = false; /* the command may move a cursor */
     if (call.spec->flags & COMMAND_WRITE) r->wrote = true;
     if (call.spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) r->has_effects = true;
     struct resp_writer *reply = &r->session.reply;

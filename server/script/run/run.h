@@ -79,7 +79,7 @@ struct runner {
     bool loading; /* a library is being loaded */
     bool wrote;
     bool has_effects;   /* it has written or published */
-    bool has_own_time;  /* it has called TIME, so further calls give the same time */
+    bool has_own_time;  /* the script has called TIME, so further calls give the same time */
     uint64_t variables; /* see follow_variables; 0: they need no watching */
     bool met_readonly;  /* a command was refused because this server is not the primary */
     bool slow;          /* past busy-reply-threshold: other clients get BUSY */

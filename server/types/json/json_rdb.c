@@ -157,7 +157,7 @@ static enum rdb_status read_string(struct rdb_value *v, struct rdb_in *in, struc
     return status;
 }
 
-/* Gives back the whole huge pages of a long text that the parser has left since `offset`. */
+/* Returns to the system the whole huge pages of a long text that the parser has passed since `offset`. */
 static void forget_parsed(const struct reader *r, size_t offset) {
     uintptr_t text = (uintptr_t)r->parser.text.ptr, from = (text + offset) & -MEM_HUGE_PAGE,
               to = (text + r->parser.offset) & -MEM_HUGE_PAGE;

@@ -175,7 +175,8 @@ static void cmd_hexists(struct call *call) {
 static struct entry *delete_each(struct call *call, struct entry *e, struct hash_fields fields, bool replies,
                                  size_t *deleted) {
     struct journal_elements journal = {.call = call, .name = SLICE("HDEL"), .key = call->argv[1]};
-    /* The primary's spelling tells a history whether the fields have expired. */
+    /* A replica keeps the primary's spelling of HDEL, from which the history learns whether the fields have
+     * expired. */
     if (call->keyspace->follows && slice_is(call->argv[0], "hdel")) journal.name = call->argv[0];
     for (size_t i = 0; i < fields.count; i++) {
         size_t before = *deleted;
