@@ -191,7 +191,7 @@ void client_advance(struct client *c) {
         if (needs_replied_hook(c)) c->clients->hooks->replied(c, r);
         if (unlikely(r->misread_fields != 0) && r->reply.len) remove_misread_fields(r);
         if (r->reply.len && likely(!(r->flags & REQUEST_MUTE))) {
-            if (unlikely(r->may_take) && strchr("*%~", r->reply.ptr[0])) c->outage.is_worker = true;
+            if (unlikely(r->may_take) && strchr("*%~", r->reply.ptr[0])) c->outage.queue_uses |= QUEUE_TAKES;
             resp_raw(&c->out.writer, r->reply.ptr, r->reply.len);
         }
         if (unlikely(c->pushes.len != 0)) release_pushes(c);

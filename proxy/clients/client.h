@@ -176,6 +176,14 @@ struct clients {
     struct hot_keys across_prefixes;        /* key prefixes of the requests across shards (across.c) */
 };
 
+/* What a command does with a key of wait-for-keys. */
+enum queue_use {
+    QUEUE_ADDS = 1,
+    QUEUE_TAKES = 2,
+    QUEUE_RUNS_SCRIPT = 4,
+    QUEUE_MAY_TAKE = 8, /* the script's text is unknown */
+};
+
 /* ordering/outage.h and ordering/wait_for_keys.h */
 struct client_outage {
     int64_t since_us;          /* when a request first met a failure; 0: none has */
@@ -183,7 +191,7 @@ struct client_outage {
     uint64_t extended_serial;  /* of the request that retries alone */
     uint64_t bystander_shards; /* upstream.bit */
     size_t surveyed_bytes;     /* of the input in the tail */
-    bool is_worker;
+    unsigned queue_uses;       /* QUEUE_ADDS and QUEUE_TAKES, of all its commands */
 };
 
 struct client {

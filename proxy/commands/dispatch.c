@@ -976,8 +976,8 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
         run_routed(&way, regional);
     else
         enqueue(c, way.spec, way.argv, way.argc, multibulk(&way), way.places);
-    if (unlikely(way.spec->acl & WAIT_FOR_KEYS_TAKERS))
-        wait_for_keys_note_taking(c, &(struct command_words){way.spec, way.argv, way.argc, c->db});
+    if (unlikely(way.spec->acl & WAIT_FOR_KEYS_CATEGORIES))
+        wait_for_keys_note_use(c, &(struct command_words){way.spec, way.argv, way.argc, c->db});
     if (likely(resolved == NULL)) return true;
     mem_free(resolved);
     buf_deinit(&commands_of(c)->rewritten); /* only this command can make it large */

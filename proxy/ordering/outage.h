@@ -4,10 +4,10 @@
  *      2. A blocking command waits until its own timeout.
  *      3. Any other request waits for request-timeout, and then fails.
  *      4. A request whose key or channel matches wait-for-keys waits without a limit.
- *      5. Once the shard is lost, a request fails at once if it holds up a bystander, unless it is a
- * worker's.
+ *      5. Once the shard is lost, a request fails at once if it holds up a bystander.
+ *         Among the requests of rule 4, only a producer's do.
  *
- * servers/upstream.h says when a shard is lost, and wait_for_keys.h what bystanders and workers are.
+ * servers/upstream.h says when a shard is lost, and wait_for_keys.h what bystanders and producers are.
  *
  * The request is dropped if its client disconnects. If request-timeout is set, it limits all these waits.
  *

@@ -3,6 +3,7 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/commands/declared_keys.h"
+#include "common/commands/lua_lexer.h"
 #include "proxy/servers/backend.h"
 #include <ctype.h>
 #include <strings.h>
@@ -22,8 +23,20 @@ static bool names_publish(struct slice text) {
     return false;
 }
 
+static unsigned list_traits(struct slice text) {
+    unsigned traits = 0;
+    struct lexer lexer = {text.ptr, text.ptr + text.len};
+    for (struct token t; (t = lexer_next(&lexer)).type != TOKEN_EOF;) {
+        if (t.type != TOKEN_QUOTED || t.text.len < 3) continue;
+        const struct command_spec *spec = command_lookup(t.text.ptr + 1, t.text.len - 2);
+        if (spec && spec->acl & ACL_LIST && spec->flags & COMMAND_WRITE)
+            traits |= write_takes_elements(spec) ? SCRIPT_TAKES_FROM_LIST : SCRIPT_ADDS_TO_LIST;
+    }
+    return traits;
+}
+
 static unsigned analyse(struct slice text, bool is_script) {
-    unsigned traits = SCRIPT_IS_ANALYSED;
+    unsigned traits = SCRIPT_IS_ANALYSED | (is_script ? list_traits(text) : 0);
     if (is_script && script_uses_only_declared_keys(text)) traits |= SCRIPT_KEEPS_TO_KEYS;
     if (!names_publish(text)) traits |= SCRIPT_NAMES_NO_PUBLISH;
     return traits;

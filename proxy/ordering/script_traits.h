@@ -10,7 +10,14 @@ enum script_trait {
     SCRIPT_IS_ANALYSED = 2,
     SCRIPT_KEEPS_TO_KEYS = 4,
     SCRIPT_NAMES_NO_PUBLISH = 8,
+    SCRIPT_ADDS_TO_LIST = 16, /* it names a command that does */
+    SCRIPT_TAKES_FROM_LIST = 32,
 };
+
+/* Whether a write removes or acknowledges elements, instead of only adding some. */
+static inline bool write_takes_elements(const struct command_spec *spec) {
+    return !(spec->flags & COMMAND_DENYOOM) || spec->key_specs[0].flags & KEY_DELETE;
+}
 
 /* These return a set of traits. A digest has SHA1_HEX_CHARS characters of either case. */
 unsigned script_traits_of_text(struct clients *clients, struct slice text);

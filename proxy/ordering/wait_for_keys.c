@@ -1,13 +1,18 @@
 /* Only a client that is held up is searched for bystanders. A shard may turn out to be silent later, so the
  * client notes the shards of its possible ones. */
 #include "proxy/ordering/wait_for_keys.h"
+#include "commands/command_ids.h"
+#include "common/base/sha1.h"
 #include "common/commands/keys.h"
 #include "proxy/clients/walk.h"
+#include "proxy/ordering/script_traits.h"
+#include "proxy/ordering/scripts.h"
 
 struct survey {
     const struct client *client;
     bool is_awaited, publishes, needs_unavailable;
     uint64_t shards; /* upstream.bit */
+    unsigned uses;   /* enum queue_use */
 };
 
 static void survey_key(void *survey, const struct command_spec *spec, struct slice key) {
@@ -44,35 +49,59 @@ bool wait_for_keys_in(const struct client *c, struct slice text) {
     return survey_text(c, text).is_awaited;
 }
 
-/* --- workers --- */
+/* --- producers and workers --- */
 
-static bool takes(const struct command_spec *spec) {
-    return spec->flags & COMMAND_WRITE && spec->key_spec_count &&
-           (!(spec->flags & COMMAND_DENYOOM) || spec->key_specs[0].flags & KEY_DELETE);
-}
-
-/* Only the first key is matched, because most such commands are no worker's, and each pays for it. */
-void wait_for_keys_note_taking(struct client *c, const struct command_words *command) {
-    const struct command_spec *spec = command->spec;
-    bool is_script = spec->flags & COMMAND_SCRIPT_RUNNER;
-    if (c->outage.is_worker || c->servers->map->shard_count < 2 || !(is_script || takes(spec))) return;
+/* The place of the command's first key if that is awaited, or else -1. The other keys are not matched,
+ * because most such commands are no queue's, and each pays for it. */
+static int64_t place_of_queue(const struct client *c, const struct command_words *command) {
     struct key_refs keys;
     key_refs_init(&keys);
-    bool is_awaited = command_keys(spec, command->argv, command->argc, &keys) == KEYS_OK && keys.count &&
-                      proxy_settings_await(c->thread->conf, command->argv[keys.refs[0].pos]);
+    bool has_key = command_keys(command->spec, command->argv, command->argc, &keys) == KEYS_OK && keys.count;
+    struct slice key = has_key ? command->argv[keys.refs[0].pos] : SLICE("");
     key_refs_deinit(&keys);
-    if (!is_awaited) return;
-    if (!is_script || !c->is_admitted) {
-        c->outage.is_worker = true;
-    } else if (c->last && c->last->spec == spec) {
+    if (!has_key || !proxy_settings_await(c->thread->conf, key)) return -1;
+    return router_command_place(&c->servers->router, c->db, command->spec, key);
+}
+
+/* Returns a set of queue_use. */
+static unsigned use_of(const struct client *c, const struct command_words *command) {
+    const struct command_spec *spec = command->spec;
+    bool is_script = spec->flags & COMMAND_SCRIPT_RUNNER;
+    if (!(spec->acl & WAIT_FOR_KEYS_CATEGORIES) || !(is_script || spec->flags & COMMAND_WRITE)) return 0;
+    int64_t place = place_of_queue(c, command);
+    if (place < 0) return 0;
+    if (!is_script) return write_takes_elements(spec) ? QUEUE_TAKES : QUEUE_ADDS;
+    unsigned traits = 0;
+    if (spec->id == CMD_EVAL || spec->id == CMD_EVAL_RO)
+        traits = script_traits_of_text(c->clients, command->argv[1]);
+    else if (scripts_applies(spec) && command->argv[1].len == SHA1_HEX_CHARS)
+        traits = script_traits_of_digest(c->clients, command->argv[1].ptr, place);
+    return QUEUE_RUNS_SCRIPT | (traits & SCRIPT_IS_ANALYSED ? 0 : QUEUE_MAY_TAKE) |
+           (traits & SCRIPT_ADDS_TO_LIST ? QUEUE_ADDS : 0) |
+           (traits & SCRIPT_TAKES_FROM_LIST ? QUEUE_TAKES : 0);
+}
+
+void wait_for_keys_note_use(struct client *c, const struct command_words *command) {
+    if (c->outage.queue_uses & QUEUE_TAKES || c->servers->map->shard_count < 2) return;
+    unsigned uses = use_of(c, command);
+    c->outage.queue_uses |= uses & (QUEUE_ADDS | QUEUE_TAKES);
+    if (uses & QUEUE_RUNS_SCRIPT && c->is_admitted && c->last && c->last->spec == command->spec) {
         c->last->may_take = true;
         c->last->piece = NULL;
     }
 }
 
+static void survey_use(void *survey, const struct command_words *command, size_t len) {
+    struct survey *s = survey;
+    s->uses |= use_of(s->client, command);
+}
+
 bool wait_for_keys_insists(const struct client *c, struct slice text, const struct upstream *u) {
     struct survey s = survey_text(c, text);
-    return s.is_awaited && (s.publishes || c->outage.is_worker || c->created_us >= u->down_since_us);
+    if (!s.is_awaited) return false;
+    walk_commands(c, text, survey_use, &s);
+    bool is_producer = ((s.uses | c->outage.queue_uses) & ~(unsigned)QUEUE_RUNS_SCRIPT) == QUEUE_ADDS;
+    return s.publishes || !is_producer || c->created_us >= u->down_since_us;
 }
 
 bool wait_for_keys_names(const struct client *c, const struct command_words *command) {

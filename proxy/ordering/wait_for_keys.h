@@ -5,10 +5,10 @@
  * client that sends a pipeline and then awaits all its replies gains nothing from an early error. So only a
  * connection with CLIENT_IS_SHARED has bystanders.
  *
- * A connection is a *worker's* once it has taken something from a key of wait-for-keys: with a command that
- * pops, removes or acknowledges elements, or with a script that returned a list. Adding a job only returns an
- * id or a count. In doubt it is a worker's, as with a script inside MULTI: a producer then merely waits,
- * whereas a worker that cannot report a finished job runs it again. */
+ * A connection is a *producer's* if it has added to a key of wait-for-keys, and has never taken from one. A
+ * script adds or takes if its text names a list command that does, and it also takes if it returns a list.
+ * Any other connection may be a worker's. The doubt favours workers: a producer then merely waits, whereas a
+ * worker that cannot report a finished job runs it again. */
 #ifndef TORC_PROXY_WAIT_FOR_KEYS_H
 #define TORC_PROXY_WAIT_FOR_KEYS_H
 
@@ -20,11 +20,11 @@ bool wait_for_keys_in(const struct client *c, struct slice text);
 bool wait_for_keys_names(const struct client *c, const struct command_words *command); /* one command */
 
 /* Call it for each command of these categories, after it has been routed or queued in a MULTI. */
-#define WAIT_FOR_KEYS_TAKERS (ACL_LIST | ACL_SORTEDSET | ACL_STREAM | ACL_SCRIPTING)
-void wait_for_keys_note_taking(struct client *c, const struct command_words *command);
-/* Whether the commands in `text` wait for the lost primary `u` even if they hold up a bystander. A worker's
- * do, and those of a connection that is younger than the outage, which a worker may have opened again. So do
- * messages, because their senders seldom expect an error. */
+#define WAIT_FOR_KEYS_CATEGORIES (ACL_LIST | ACL_SORTEDSET | ACL_STREAM | ACL_SCRIPTING)
+void wait_for_keys_note_use(struct client *c, const struct command_words *command);
+/* Whether the commands in `text` wait for the lost primary `u` even if they hold up a bystander. Those for
+ * wait-for-keys do, unless their connection is a producer's and older than the outage. Messages always do,
+ * because their senders seldom expect an error. */
 bool wait_for_keys_insists(const struct client *c, struct slice text, const struct upstream *u);
 
 /* Call it for each command of a client with CLIENT_HELD_UP, even if the command has to wait. */

@@ -1,5 +1,6 @@
 // A program whose one ioredis connection serves its sessions, and a producer or worker of Bull or BullMQ.
-//     node shared_connection.js bull|bullmq producer|worker SESSION_KEY
+//     node shared_connection.js bull|bullmq producer|worker|reconnector SESSION_KEY
+// A reconnector is a worker that loses its connection once it has taken its jobs.
 // Each line of the input adds a job, or lets the worker finish its jobs. The output has a line for each event.
 "use strict";
 const Redis = require("ioredis");
@@ -12,8 +13,10 @@ const name = `${library}-${role}`;
 const input = readline.createInterface({ input: process.stdin });
 const mayFinish = new Promise((resolve) => input.once("line", resolve));
 const report = (error) => console.log("error", error.message);
+let begun = 0;
 
 async function work(job) {
+  if (role === "reconnector" && ++begun === 2) await new Promise((resolve) => connection.once("ready", resolve).disconnect(true));
   console.log("begun", job.id);
   await mayFinish;
 }
@@ -32,8 +35,10 @@ function startWorker(queue) {
 async function main() {
   const queue = openQueue().on("error", report);
   const add = () => (library === "bullmq" ? queue.add("job", {}) : queue.add({}));
-  for (let i = 0; i < 4; i++) await add();
-  if (role === "worker") startWorker(queue).on("completed", (job) => console.log("completed", job.id));
+  for (let i = 0; i < 3; i++) await add();
+  if (library === "bullmq") await queue.addBulk([{ name: "job", data: {} }]);
+  else await queue.addBulk([{ data: {} }]);
+  if (role !== "producer") startWorker(queue).on("completed", (job) => console.log("completed", job.id));
   else input.on("line", () => add().then(() => console.log("added"), report));
   setInterval(() => connection.get(sessionKey).then(() => console.log("session"), report), 100);
 }

@@ -25,7 +25,8 @@ def test_a_producer_flows_again_and_a_worker_waits(sandbox):
     victim, key = deployment.primary(queues), key_on(deployment, sessions, "session")
     env = {"NODE_PATH": javascript.NODE_PATH, "REDIS_URL": "redis://127.0.0.1:%d" % deployment.proxy.port}
     producers, workers = ([sandbox.spawn(f"{library}-{role}", "node", pathlib.Path(__file__).with_name("shared_connection.js"), library, role, key,
-                                         env=env, stdin=subprocess.PIPE, bufsize=0) for library in LIBRARIES] for role in ("producer", "worker"))
+                                         env=env, stdin=subprocess.PIPE, bufsize=0) for library in LIBRARIES for role in roles]
+                          for roles in (["producer"], ["worker", "reconnector"]))
     wait_until(lambda: all("session" in one.log() for one in producers) and all(one.log().count("begun") == 2 for one in workers),
                "the programs are at work")
     victim.kill()

@@ -84,7 +84,11 @@ QUEUES = {"blpop": ("RPUSH {} job", "BLPOP {a} {h} {b} {i} 0"),
 
 # What a shared connection has done before the outage.
 PASTS = {"producer": ["LPUSH {a} job", "ZADD {a} 1 job", "LRANGE {a} 0 -1", "EVAL return('id') 1 {a}", "EVAL return({{1}}) 1 limit", "LPOP list"],
-         "popper": ["LPOP {a}"], "script-worker": ["EVAL return({{'job'}}) 1 {a}"]}
+         "script-producer": ["MULTI", "EVAL redis.call('RPUSH',KEYS[1],'job') 1 {a}", "EXEC"],
+         "stranger": ["EVAL return(1) 1 {a}"],  # a worker that has reconnected since it took its job
+         "popper": ["LPUSH {a} job", "LPOP {a}"], "script-worker": ["LPUSH {a} job", "EVAL return({{'job'}}) 1 {a}"],
+         "reporter": ["LPUSH {a} job", "EVAL redis.call('LREM',KEYS[1],1,'job') 1 {a}"]}
+PRODUCERS = "producer", "script-producer"
 
 
 def commands_of(way, keys=None):
@@ -219,7 +223,9 @@ def stay_down(sandbox, shards, is_silent):
             scene.send("worker", way, "rq", 1).send("GET", scene.key("rq", "a"))
         shared = [scene.send("shared", way, "page", 1) for way in KEYED]
         shared += [scene.send(kind, way, "rq", 1, old[kind].pop()) for kind in PASTS for way in KEYED]
-        shared += [scene.send("reconnected", way, "rq", 1) for way in KEYED if moment and not is_silent]
+        if moment and not is_silent:
+            queue = scene.key("rq", "b")
+            shared += [scene.send_commands("reconnected", "read", queue, [["LPUSH", queue, "job"]], 1)]
         leavers = [scene.send("leaver", way, "rq") for way in WRITING] if moment or not is_silent else []
         time.sleep(0.5)  # a read that followed at once would be part of a pipeline
         for leaver in leavers:
@@ -343,13 +349,13 @@ def test_any_other_request_fails_in_time(scene, outage, shards, way):
 def test_a_request_for_an_awaited_key_has_no_limit(scene, shards, way):
     """Also in a worker's pipeline, and on a connection that a worker may share with its program."""
     assert_served(scene.seen["awaited", way] + scene.seen["worker", way], way)
-    for kind in "popper", "script-worker", "reconnected", *["producer"] * (shards == 1 or way == "publish"):
+    for kind in {*PASTS, "reconnected"} - set(PRODUCERS if shards > 1 and way != "publish" else ()):
         assert_served([dataclasses.replace(seen, replies=seen.replies[:-1], count=seen.count - 1) for seen in scene.seen.get((kind, way), [])], way)
 
 
 @table(LASTING, set(KEYED) - {"publish"}, [3])
 def test_an_added_job_holds_up_no_healthy_shard(scene, way):
-    for seen in scene.seen["producer", way]:
+    for seen in itertools.chain(*(scene.seen[kind, way] for kind in PRODUCERS)):
         assert_failed(seen)
         assert seen.replies[-1] is None and seen.ended < scene.mended, seen
 
