@@ -69,6 +69,11 @@ static const struct upstream *suspect(struct servers *s) {
     return servers_unavailable(s);
 }
 
+/* A shard that has just returned may still refuse requests, for example until it has a lease again. */
+static bool was_just_down(const struct thread *t, const struct upstream *u) {
+    return u && u->last_down_us && !retry_is_over(t, u->last_down_us);
+}
+
 static bool may_have_run(const struct backend *b, const struct request *r) {
     if (b->state == BACKEND_CLOSING) return r->name || backend_has_sent(b, r);
     return request_has_error(r, ERROR_UNCONFIRMED);
@@ -109,7 +114,7 @@ static enum outage_verdict judge_wait(struct thread *t, const struct outage_case
     if (c == NULL && upstream_is_lost(u)) return OUTAGE_FAILS;
     if (c == NULL || c->waiter || k->blocks) return is_over ? OUTAGE_FAILS : OUTAGE_RESENDS;
     if (gives_way(c, k->text, u)) return OUTAGE_FAILS;
-    bool lasts = is_down || (k->needs_others && k->cause != OUTAGE_UNAVAILABLE);
+    bool lasts = is_down || was_just_down(t, u) || (k->needs_others && k->cause != OUTAGE_UNAVAILABLE);
     if (whole->is_awaited ? lasts : is_over && wait_for_keys_in(c, k->text)) {
         whole->is_awaited = c->first == whole;
         *k->since_us = io_now_us(t->io);
@@ -172,10 +177,7 @@ bool outage_repeats_for_all(struct thread *t, struct outage_wait *wait) {
 
 bool outage_may_hold_locks(struct servers *s) {
     bool may = s->thread->conf->set_timeout_ms == 0;
-    TOPOLOGY_FOR(shard, s->map) {
-        int64_t down_us = servers_upstream(s, shard)->last_down_us;
-        may |= down_us && !retry_is_over(s->thread, down_us);
-    }
+    TOPOLOGY_FOR(shard, s->map) may |= was_just_down(s->thread, servers_upstream(s, shard));
     return may;
 }
 
