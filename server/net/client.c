@@ -58,7 +58,6 @@ static void on_eof(struct io_stream *stream, int error) {
         return;
     }
     c->state |= CLIENT_EOF;
-    if (c->state & CLIENT_IS_OVERDUE) proxies_note_close(c);
     const struct exec *x = c->net->exec;
     bool debugs = unlikely(exec_is_listening(x)) && exec_session_has_yielded(x, &c->session);
     /* The proxy has given up the transaction, which must not run after its client's next request. */

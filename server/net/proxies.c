@@ -16,10 +16,6 @@
 #define LOOK_THAT_ENDS 4
 #define ID_BYTES_MAX   32
 
-/* Release 0.6.0 does not answer PUSH_PING. But it closes a connection that announces a reply which it has not
- * asked for, and its receipts then recover the requests. */
-#define PUSH_THAT_CLOSES PUSH_DUE ":-1\r\n"
-
 struct proxy {
     struct net *net;
     struct link members; /* of struct client_identity */
@@ -27,8 +23,6 @@ struct proxy {
     unsigned looks;       /* runs of `timer` since the health check became overdue */
     size_t transit_bytes; /* at the latest run of `timer` */
     bool has_id, is_silent;
-    /* The overdue proxy has closed a connection in an orderly way, so its machine has not restarted. */
-    bool has_closed;
     size_t name_len;
     char name[1 + ID_BYTES_MAX];
 };
@@ -70,9 +64,9 @@ static void hear(struct proxy *p) {
     look_in(p, OVERDUE_US);
     if (p->looks == 0) return;
     p->looks = 0;
-    p->has_closed = false;
     MEMBER_EACH(m, p) m->client->state &= ~(uint32_t)CLIENT_IS_OVERDUE;
     if (!p->is_silent) return;
+    MEMBER_EACH(m, p) m->has_health_checks &= p->has_id;
     set_silent(p, false);
     waiting_retry_skipped(p->net->keyspace);
     log_notice(p->net->log, "The proxy at %s answers again", address_of(p, address));
@@ -90,12 +84,9 @@ static void close_blocked(struct proxy *p) {
 
 /* --- asking for a PING --- */
 
-static void ask(const struct proxy *p, struct client *c) {
-    struct session *s = &c->session;
-    if (s->flags & SESSION_HALTED) return; /* the proxy owes VERB_RESUME */
-    struct slice push = p->has_id ? SLICE(PUSH_PING) : SLICE(PUSH_THAT_CLOSES);
-    resp_raw(&s->reply, push.ptr, push.len);
-    if (!p->has_id) s->flags |= SESSION_HALTED;
+static void ask(struct client *c) {
+    if (c->session.flags & SESSION_HALTED) return; /* the proxy owes VERB_RESUME */
+    resp_raw(&c->session.reply, PUSH_PING, strlen(PUSH_PING));
     client_output_ready(c);
 }
 
@@ -128,7 +119,7 @@ static void look(struct io_timer *timer) {
     }
     MEMBER_EACH(m, p) {
         m->client->state |= CLIENT_IS_OVERDUE;
-        if (p->looks == LOOK_THAT_ASKS && m->has_health_checks) ask(p, m->client);
+        if (p->looks == LOOK_THAT_ASKS && m->has_health_checks && p->has_id) ask(m->client);
     }
     if (p->looks++ == LOOK_THAT_ENDS)
         fall_silent(p);
@@ -142,13 +133,8 @@ void proxies_note_input(struct client *c) {
     hear(proxy_of(c));
 }
 
-/* A close is no sign of life: the connections of a killed proxy close one by one. */
-void proxies_note_close(struct client *c) {
-    proxy_of(c)->has_closed = true;
-}
-
-/* Asking costs a proxy of release 0.6.0 a connection (PUSH_THAT_CLOSES). So such a proxy is watched only if
- * it has receipts, and if its health checks are so frequent that it is never asked while it is healthy. */
+/* A proxy of release 0.6.0 cannot be asked. So it is watched only if it has receipts, and only while its
+ * health checks have proved to be so frequent that none is overdue. */
 void proxies_note_ping(struct client *c) {
     struct client_identity *m = c->identity;
     struct proxy *p = proxy_of(c);
@@ -175,7 +161,7 @@ void proxies_join(struct client *c, struct slice id) {
         io_timer_init(&p->timer, look);
         map_put(&c->net->proxies.by_name, name, p);
     }
-    if (p->is_silent && !p->has_id && !p->has_closed) close_blocked(p);
+    if (p->is_silent && !p->has_id) close_blocked(p);
     if (p->looks) hear(p);
     m->client = c;
     m->proxy = p;

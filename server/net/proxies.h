@@ -29,9 +29,8 @@ struct proxies {
 void proxies_join(struct client *c, struct slice id);
 void proxies_leave(struct client *c);
 void proxies_note_ping(struct client *c);
-/* For a connection with CLIENT_IS_OVERDUE. Call proxies_note_input when it has input, and proxies_note_close
- * when its peer has closed it in an orderly way. */
+/* Call it when a connection with CLIENT_IS_OVERDUE has input. A close is no sign of life, because the
+ * connections of a killed proxy close one by one. */
 void proxies_note_input(struct client *c);
-void proxies_note_close(struct client *c);
 
 #endif

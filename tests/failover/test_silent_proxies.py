@@ -135,7 +135,8 @@ def test_requests_that_arrive_during_a_stall_run_once_and_without_an_error(sandb
     _, primary, far = start(sandbox, program, "--shared-memory", transport)
     requests = [[("INCR", "n")] * 20, [("MULTI",), ("INCR", "n"), ("EXEC",)], [("EVAL", "return redis.call('INCR', 'n')", 0)],
                 [("DBSIZE",)], [("INFO", "keyspace")], [("PUBLISH", "news", 1)], [("MGET", "a", "b")], [("SCAN", 0)], [("KEYS", "*")],
-                [("CONFIG", "GET", "maxmemory")], [("SCRIPT", "LOAD", "return 1")], [("TIME",)], [("WAIT", 0, 0)]]
+                [("CONFIG", "GET", "maxmemory")], [("SCRIPT", "LOAD", "return 1")], [("TIME",)], [("WAIT", 0, 0)],
+                [("SLOWLOG", "LEN")], [("LASTSAVE",)], [("RANDOMKEY",)]]
     clients = [far.connect() for _ in requests]
     for client in clients:
         client.run("GET", "n")
@@ -166,7 +167,9 @@ def test_proxy_timeout_closes_only_what_no_client_notices(sandbox, program):
 
 
 @pytest.mark.parametrize("how", ["rests", "pauses", "stalls", "stops its health checks", "checks rarely"])
-def test_a_healthy_proxy_is_never_taken_for_silent(sandbox, program, how):
+def test_a_healthy_proxy_is_never_taken_for_silent(request, sandbox, program, how):
+    if program and how == "stops its health checks":
+        request.applymarker(pytest.mark.xfail(strict=True, reason="a proxy of 0.6.0 cannot be asked; see the next test"))
     _, primary, far = start(sandbox, program, "--request-timeout", 60000, *["--health-check-interval", 60000] * (how == "checks rarely"))
     worker = block(primary, far, "BLPOP", "jobs", 0)
     if how == "pauses":
@@ -179,6 +182,17 @@ def test_a_healthy_proxy_is_never_taken_for_silent(sandbox, program, how):
     primary.run("RPUSH", "jobs", "job")
     assert worker.read() == [b"jobs", b"job"]
     assert SILENT not in primary.log()
+
+
+def test_an_old_proxy_that_stops_its_health_checks_is_silent_only_once(sandbox, sixth_release):
+    _, primary, far = start(sandbox, sixth_release / "torc-proxy", server_options=("--proxy-timeout", 1))
+    worker = block(primary, far, "BLPOP", "jobs", 0)
+    far.run("CONFIG", "SET", "health-check-interval", 0)
+    wait_until(lambda: "answers again" in primary.log(), "the proxy has repeated the command")
+    time.sleep(NOTICED_S + 1)  # no state shows that nothing happens
+    primary.run("RPUSH", "jobs", "job")
+    assert worker.read() == [b"jobs", b"job"]
+    assert primary.log().count(SILENT) == 1
 
 
 @pytest.mark.parametrize("form", ["--shard", "--pool"])
