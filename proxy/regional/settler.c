@@ -58,8 +58,6 @@ struct settler {
     bool has_news; /* for waiting clients */
 };
 
-#define CHANNEL_AT(link) LIST_OWNER(link, struct channel, all)
-
 void settler_schedule(struct settler *s) {
     if (!s->thread->closing) io_timer_set(s->thread->io, &s->timer, io_now_us(s->thread->io));
 }
@@ -74,8 +72,8 @@ static bool may_warn(struct settler *s) {
 
 static struct channel *channel_named(struct settler *s, uint16_t shard, int db) {
     const char *name = s->clients->servers->map->shards[shard].name;
-    LIST_FOR(at, next, &s->channels) {
-        if (CHANNEL_AT(at)->db == db && CHANNEL_AT(at)->shard_number == shard) return CHANNEL_AT(at);
+    LIST_EACH(struct channel, known, &s->channels, all) {
+        if (known->db == db && known->shard_number == shard) return known;
     }
     struct channel *ch = mem_alloc(sizeof(*ch));
     *ch = (struct channel){.settler = s, .shard_number = shard, .db = db, .id = s->channel_count++};
@@ -110,8 +108,7 @@ static void follow_map(struct settler *s) {
     map_deinit(&s->by_number);
     map_init(&s->by_number, 0);
     memset(s->table->shards, 0, sizeof(s->table->shards));
-    LIST_FOR(at, next, &s->channels) {
-        struct channel *ch = CHANNEL_AT(at);
+    LIST_EACH(struct channel, ch, &s->channels, all) {
         ch->shard_number = topology_shard_named(servers->map, slice_of(ch->shard));
         if (ch->lacks_settle && ch->shard_number != TOPOLOGY_NONE)
             s->table->shards[ch->shard_number].lacks_settle = true;
@@ -131,8 +128,7 @@ static bool is_busy(const struct channel *ch) {
 static void publish_silence(struct settler *s, int64_t now_us) {
     for (unsigned i = 0; i < s->clients->servers->map->shard_count; i++)
         s->table->shards[i].silent_since_us = 0;
-    LIST_FOR(at, next, &s->channels) {
-        struct channel *ch = CHANNEL_AT(at);
+    LIST_EACH(struct channel, ch, &s->channels, all) {
         if (!is_busy(ch) || ch->shard_number == TOPOLOGY_NONE) {
             ch->silent_since_us = 0;
             continue;
@@ -199,8 +195,8 @@ static void note_support(const struct channel *ch, bool lacks_settle) {
     const struct settler *s = ch->settler;
     if (ch->shard_number == TOPOLOGY_NONE || s->table->shards[ch->shard_number].lacks_settle == lacks_settle)
         return;
-    LIST_FOR(at, next, &s->channels) {
-        if (CHANNEL_AT(at)->shard_number == ch->shard_number) CHANNEL_AT(at)->lacks_settle = lacks_settle;
+    LIST_EACH(struct channel, each, &s->channels, all) {
+        if (each->shard_number == ch->shard_number) each->lacks_settle = lacks_settle;
     }
     io_lock_acquire(&s->table->lock);
     s->table->shards[ch->shard_number].lacks_settle = lacks_settle;
@@ -384,8 +380,8 @@ static void on_timer(struct io_timer *timer) {
 
     for (; woken; woken &= woken - 1)
         s->wake(t, (unsigned)__builtin_ctzll(woken));
-    LIST_FOR(at, next, &s->channels) {
-        int64_t channel_due_us = serve_channel(CHANNEL_AT(at), now_us);
+    LIST_EACH(struct channel, ch, &s->channels, all) {
+        int64_t channel_due_us = serve_channel(ch, now_us);
         if (channel_due_us < due_us) due_us = channel_due_us;
     }
     if (due_us != INT64_MAX && !io_timer_is_set(timer)) io_timer_set(t->io, timer, due_us);
@@ -438,10 +434,10 @@ void settler_close(struct settler *s) {
 
 void settler_destroy(struct settler **s) {
     if (*s == NULL) return;
-    LIST_FOR(at, next, &(*s)->channels) {
+    LIST_EACH(struct channel, ch, &(*s)->channels, all) {
         for (int i = 0; i < SENDERS_MAX; i++)
-            regional_batch_deinit(&CHANNEL_AT(at)->senders[i].batch);
-        mem_free(CHANNEL_AT(at));
+            regional_batch_deinit(&ch->senders[i].batch);
+        mem_free(ch);
     }
     map_deinit(&(*s)->by_number);
     mem_free(*s);

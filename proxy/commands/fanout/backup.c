@@ -6,6 +6,7 @@
 #include "proxy/commands/fanout/backup.h"
 #include "commands/command_ids.h"
 #include "common/base/num.h"
+#include "common/resp/resp_pairs.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/commands/fanout/gather.h"
@@ -48,11 +49,10 @@ static void add_reply(struct status *s, const struct buf *reply) {
 static void write_status(struct resp_writer *w, const struct status *s) {
     bool lacks_shard = s->least == IDLE && s->most != IDLE;
     resp_map(w, 4);
-    resp_bulk_cstr(w, "state");
-    resp_bulk_cstr(w, state_names[lacks_shard ? FAILED : s->least]);
-    resp_bulk_cstr(w, "error");
-    resp_bulk_slice(w, lacks_shard ? SLICE("a shard has no backup: use BACKUP ABORT and BACKUP CLEANUP")
-                                   : s->error);
+    resp_pair_cstr(w, "state", state_names[lacks_shard ? FAILED : s->least]);
+    resp_pair_slice(w, "error",
+                    lacks_shard ? SLICE("a shard has no backup: use BACKUP ABORT and BACKUP CLEANUP")
+                                : s->error);
     resp_bulk_cstr(w, "start_time");
     resp_bulkf(w, "%lld", (long long)s->started_s);
     resp_bulk_cstr(w, "end_time");

@@ -7,7 +7,6 @@
  */
 #include "proxy/commands/fanout/logs.h"
 #include "commands/command_ids.h"
-#include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/deferred.h"
@@ -21,11 +20,6 @@ struct entry {
     size_t order; /* among those of one time, who stood first stays first */
     struct slice text, event;
     int64_t latest, max;
-};
-
-struct log {
-    struct entry *entries; /* owned */
-    size_t count;
 };
 
 /* Reads the entry that stands at *at. */
@@ -49,17 +43,15 @@ static bool take_entry(unsigned id, const char **at, const char *end, struct ent
     return true;
 }
 
-static bool read_all(const struct gather *g, struct log *log) {
+static bool read_all(const struct gather *g, struct buf *entries) {
     for (unsigned i = 0; i < g->part_count; i++) {
         const char *at = g->parts[i].reply.ptr, *end = at + g->parts[i].reply.len;
         struct resp_token head;
         if (!resp_token_next(&at, end, &head) || head.type != '*') return false;
         for (int64_t k = 0; k < head.count; k++) {
-            struct entry e = {.order = log->count};
+            struct entry e = {.order = entries->len};
             if (!take_entry(g->whole->spec->id, &at, end, &e)) return false;
-            if ((log->count & (log->count - 1)) == 0)
-                log->entries = mem_realloc(log->entries, (log->count ? 2 * log->count : 1) * sizeof(e));
-            log->entries[log->count++] = e;
+            buf_append(entries, &e, sizeof(e));
         }
     }
     return true;
@@ -78,25 +70,28 @@ static int newest_first(const void *a, const void *b) {
 }
 
 /* They are newest first, so the first of an event stays. There are some twenty events. */
-static void join_events(struct log *log) {
+static size_t join_events(struct entry *entries, size_t count) {
     size_t kept = 0;
-    for (size_t i = 0, k; i < log->count; i++) {
-        struct entry *e = &log->entries[i];
-        for (k = 0; k < kept && !slice_eq(log->entries[k].event, e->event); k++) {
+    for (size_t i = 0, k; i < count; i++) {
+        struct entry *e = &entries[i];
+        for (k = 0; k < kept && !slice_eq(entries[k].event, e->event); k++) {
         }
         if (k == kept)
-            log->entries[kept++] = *e;
-        else if (e->max > log->entries[k].max)
-            log->entries[k].max = e->max;
+            entries[kept++] = *e;
+        else if (e->max > entries[k].max)
+            entries[k].max = e->max;
     }
-    log->count = kept;
+    return kept;
 }
 
-static void write_log(const struct log *log, unsigned id, size_t most, struct buf *out) {
-    size_t count = log->count < most ? log->count : most;
+static void write_log(struct entry *entries, size_t count, unsigned id, size_t most, struct buf *out) {
+    if (count)
+        qsort(entries, count, sizeof(*entries), id == CMD_LATENCY_HISTORY ? oldest_first : newest_first);
+    if (id == CMD_LATENCY_LATEST) count = join_events(entries, count);
+    if (count > most) count = most;
     buf_printf(out, "*%zu\r\n", count);
     for (size_t i = 0; i < count; i++) {
-        const struct entry *e = &log->entries[i];
+        const struct entry *e = &entries[i];
         if (id != CMD_LATENCY_LATEST) {
             buf_append_slice(out, e->text);
             continue;
@@ -109,18 +104,13 @@ static void write_log(const struct log *log, unsigned id, size_t most, struct bu
 }
 
 static bool merge(struct gather *g) {
-    unsigned id = g->whole->spec->id;
-    struct log log = {0};
-    if (read_all(g, &log)) {
-        if (log.count)
-            qsort(log.entries, log.count, sizeof(*log.entries),
-                  id == CMD_LATENCY_HISTORY ? oldest_first : newest_first);
-        if (id == CMD_LATENCY_LATEST) join_events(&log);
-        write_log(&log, id, (size_t)(intptr_t)g->owner, &g->whole->reply);
-    } else {
+    struct buf entries = {0};
+    if (read_all(g, &entries))
+        write_log((void *)entries.ptr, entries.len / sizeof(struct entry), g->whole->spec->id,
+                  (size_t)(intptr_t)g->owner, &g->whole->reply);
+    else
         gather_merge(g, &g->whole->reply); /* an error of a server, or what does not fit together */
-    }
-    mem_free(log.entries);
+    buf_deinit(&entries);
     return true;
 }
 

@@ -231,10 +231,7 @@ static void reply(struct info_request *r, struct slice text) {
     list_remove(&r->link);
     resp_verbatim(deferred_begin(t, r->whole), text.ptr, text.len, "txt");
     deferred_end(t, r->whole);
-    if (r->exec)
-        amendments_continue(r->exec);
-    else
-        deferred_finish(t, r->whole);
+    amendments_finish(r->exec, t, r->whole);
     shard_info_destroy(&r->servers);
     mem_free_sized(r, sizeof(*r));
 }

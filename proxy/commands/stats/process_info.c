@@ -2,6 +2,7 @@
  * here, from the allocator and the kernel. */
 #include "proxy/commands/stats/process_info.h"
 #include "common/base/num.h"
+#include "common/resp/resp_pairs.h"
 #include "common/service/process.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/core/resources.h"
@@ -191,10 +192,8 @@ static void write_memory_stats(const struct shard_info *shards, struct resp_writ
     }
     double keys = shard_info_keys(shards), bytes = shard_info_number(shards, "used_memory") -
                                                    shard_info_number(shards, "used_memory_startup");
-    resp_bulk_cstr(reply, "keys.count");
-    resp_int(reply, llround(keys));
-    resp_bulk_cstr(reply, "keys.bytes-per-key");
-    resp_int(reply, keys > 0 && bytes > 0 ? llround(bytes / keys) : 0);
+    resp_pair_int(reply, "keys.count", llround(keys));
+    resp_pair_int(reply, "keys.bytes-per-key", keys > 0 && bytes > 0 ? llround(bytes / keys) : 0);
 }
 
 struct memory_stats {

@@ -120,16 +120,6 @@ struct query {
     bool has_epoch;
 };
 
-/* Returns the value of a field in a flat list of names and values, or "". */
-static struct slice field(const char *at, const char *end, int64_t count, const char *name) {
-    struct resp_token key, value;
-    for (int64_t i = 0; i + 1 < count; i += 2) {
-        if (!resp_token_next(&at, end, &key) || !resp_token_next(&at, end, &value)) break;
-        if (slice_eq(key.text, slice_of(name))) return value.text;
-    }
-    return SLICE("");
-}
-
 /* `ip` is a host name if the sentinel has announce-hostnames. */
 static bool put_address(struct slice ip, struct slice port, char out[TOPOLOGY_TEXT_MAX + 1]) {
     if (ip.len == 0 || port.len == 0 || ip.len + port.len + 3 > TOPOLOGY_TEXT_MAX) return false;
@@ -139,39 +129,28 @@ static bool put_address(struct slice ip, struct slice port, char out[TOPOLOGY_TE
     return true;
 }
 
-static bool open_reply(const struct request *r, const char **at, const char **end, struct resp_token *head) {
-    *at = r->reply.ptr;
-    *end = *at + r->reply.len;
-    return r->reply.len && resp_token_next(at, *end, head) && strchr("*%", head->type) && !head->null;
-}
-
+/* An error has no such field: the sentinel does not know the group. */
 static void on_epoch(struct request *r) {
     struct query *q = r->owner;
-    const char *at, *end;
-    struct resp_token head;
-    if (!open_reply(r, &at, &end, &head)) return; /* an error: the sentinel does not know the group */
-    struct slice epoch = field(at, end, head.count, "config-epoch");
+    struct slice epoch = resp_field(buf_slice(&r->reply), "config-epoch").text;
     q->has_epoch = num_parse_uint64(epoch.ptr, epoch.len, &q->report.epoch);
 }
 
 static void on_address(struct request *r) {
     struct query *q = r->owner;
-    const char *at, *end;
+    const char *at = r->reply.ptr, *end = at + r->reply.len;
     struct resp_token head, ip, port;
-    if (open_reply(r, &at, &end, &head) && resp_token_next(&at, end, &ip) && resp_token_next(&at, end, &port))
+    if (resp_token_next(&at, end, &head) && resp_token_next(&at, end, &ip) &&
+        resp_token_next(&at, end, &port))
         put_address(ip.text, port.text, q->report.primary);
 }
 
 static void read_replicas(const struct request *r, struct report *report) {
-    const char *at, *end;
-    struct resp_token head, one;
-    if (!open_reply(r, &at, &end, &head)) return;
-    for (int64_t i = 0; i < head.count && report->replica_count < TOPOLOGY_REPLICAS_MAX; i++) {
-        const char *inside = at;
+    struct slice one = {0};
+    while (report->replica_count < TOPOLOGY_REPLICAS_MAX && resp_next_element(buf_slice(&r->reply), &one)) {
         char *to = report->replicas[report->replica_count];
-        if (!resp_token_next(&inside, end, &one) || !resp_value_skip(&at, end)) break;
-        if (slice_eq(field(inside, at, one.count, "replica-announced"), SLICE("0"))) continue;
-        if (put_address(field(inside, at, one.count, "ip"), field(inside, at, one.count, "port"), to) &&
+        if (slice_eq(resp_field(one, "replica-announced").text, SLICE("0"))) continue;
+        if (put_address(resp_field(one, "ip").text, resp_field(one, "port").text, to) &&
             strcmp(to, report->primary) != 0)
             report->replica_count++;
     }
