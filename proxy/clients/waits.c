@@ -44,6 +44,5 @@ void waits_describe(const struct client *c, struct buf *out) {
     for (unsigned left = reasons_of(c); left; left &= left - 1, before = ",")
         buf_printf(out, "%s%s", before, waits_names[__builtin_ctz(left)]);
     unsigned shard = c->first && is_waiting(c->first) ? shard_of(c, c->first) : TOPOLOGY_NONE;
-    if (shard < map->shard_count && map->shards[shard].name)
-        buf_printf(out, " wait-shard=%s", map->shards[shard].name);
+    if (topology_has_shard(map, shard)) buf_printf(out, " wait-shard=%s", map->shards[shard].name);
 }

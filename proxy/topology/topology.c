@@ -110,7 +110,7 @@ void topology_index(struct topology *t) {
 /* The shard that the index names, or NULL. The map may have changed since, so the caller checks it. */
 static const struct topology_shard *indexed(const struct topology *t, struct slice key) {
     uintptr_t number = (uintptr_t)map_get(&t->index, key) - 1;
-    return number < t->shard_count && t->shards[number].name ? &t->shards[number] : NULL;
+    return topology_has_shard(t, number) ? &t->shards[number] : NULL;
 }
 
 uint16_t topology_shard_named(const struct topology *t, struct slice name) {
@@ -321,8 +321,7 @@ void topology_follow(struct topology *fresh, const struct topology *old) {
     struct topology_shard *shards = mem_zalloc(count * sizeof(*shards));
     TOPOLOGY_FOR(i, fresh) {
         shards[number[i]] = fresh->shards[i];
-        if (number[i] < old->shard_count && old->shards[number[i]].name)
-            keep_group(&shards[number[i]], &old->shards[number[i]]);
+        if (topology_has_shard(old, number[i])) keep_group(&shards[number[i]], &old->shards[number[i]]);
     }
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
         if (fresh->owner[slot] != TOPOLOGY_NONE) fresh->owner[slot] = number[fresh->owner[slot]];

@@ -108,6 +108,9 @@ static inline uint16_t topology_next(const struct topology *t, unsigned shard) {
 #define TOPOLOGY_FOR(i, t)                                                                                   \
     for (uint16_t i = topology_next(t, 0); i < (t)->shard_count; i = topology_next(t, i + 1u))
 
+static inline bool topology_has_shard(const struct topology *t, uint64_t number) {
+    return number < t->shard_count && t->shards[number].name;
+}
 uint16_t topology_shard_named(const struct topology *t, struct slice name); /* or TOPOLOGY_NONE */
 /* Returns the shard that has a primary or replica at this address, or TOPOLOGY_NONE. */
 uint16_t topology_shard_at(const struct topology *t, const char *at);

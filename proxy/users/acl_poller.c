@@ -216,7 +216,7 @@ static unsigned shard_of(const struct request *r) {
 static bool is_usable(const struct acl_poller *c, const struct request *r) {
     const struct topology *map = c->clients->servers->map;
     unsigned shard = shard_of(r);
-    bool known = shard < c->count && shard < map->shard_count && map->shards[shard].name;
+    bool known = shard < c->count && topology_has_shard(map, shard);
     return !(r->flags & REQUEST_FAILED) && r->reply.len > 3 && known && !thread_of(c)->closing;
 }
 
@@ -285,7 +285,7 @@ static void grow(struct acl_poller *c) {
 static void forget_removed_shards(struct acl_poller *c) {
     const struct topology *map = c->clients->servers->map;
     for (unsigned i = 0; i < c->count; i++) {
-        if (i < map->shard_count && map->shards[i].name) continue;
+        if (topology_has_shard(map, i)) continue;
         c->of[i].received = false;
         c->of[i].version = 0;
     }

@@ -326,8 +326,7 @@ static void send_apart(struct gather *g, unsigned index) {
     struct servers *s = g->clients->servers;
     struct client *c = g->whole->client;
     uint16_t shard = (uint16_t)g->parts[index % g->part_count].first;
-    bool may_send =
-        c && !(c->flags & CLIENT_CLOSED) && shard < s->map->shard_count && s->map->shards[shard].name;
+    bool may_send = c && !(c->flags & CLIENT_CLOSED) && topology_has_shard(s->map, shard);
     struct upstream *u = may_send ? servers_upstream(s, shard) : NULL;
     send_in_round(g, index, u, u ? backend_of_round(c, round, u) : NULL, round);
 }

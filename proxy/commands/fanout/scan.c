@@ -132,17 +132,13 @@ static bool translate(struct servers *s, const struct merge_part *part, const st
     if (position >> SHORT_BITS >= SHORT_FLAG) return false;
     uint64_t next = servers_next(s, (unsigned)shard + 1);
     if (next == s->map->shard_count) next = 0;
-    if (position && shard < s->map->shard_count && s->map->shards[shard].name) {
+    if (position && topology_has_shard(s->map, shard)) {
         if (position >> SHORT_BITS == 0) position |= high_mark_of(s, (uint16_t)shard) << SHORT_BITS;
         next = position << (MARK_BITS + SHARD_BITS) | mark_of(s, (uint16_t)shard) << SHARD_BITS | shard;
     }
     write_reply(whole, scan, next && scan->is_fallback ? next | FALLBACK : next,
                 (struct slice){at, (size_t)(end - at)});
     return true;
-}
-
-static bool has_shard(const struct servers *s, uint16_t shard) {
-    return shard < s->map->shard_count && s->map->shards[shard].name;
 }
 
 static bool has_new_primary(struct servers *s, const struct scan *scan) {
@@ -152,7 +148,7 @@ static bool has_new_primary(struct servers *s, const struct scan *scan) {
 static void ask_again(struct thread *t, struct outage_wait *wait) {
     struct scan *scan = LIST_OWNER(wait, struct scan, wait);
     const struct client *c = wait->whole->client;
-    if (c && !t->closing && has_shard(c->servers, scan->shard)) {
+    if (c && !t->closing && topology_has_shard(c->servers->map, scan->shard)) {
         ask(scan, scan->shard, has_new_primary(c->servers, scan) ? 0 : scan->position);
         return;
     }
@@ -163,7 +159,7 @@ static void ask_again(struct thread *t, struct outage_wait *wait) {
 
 /* A former primary's cursor must not get the mark of its successor, however late the request is. */
 static bool asks_again(struct servers *s, struct scan *scan, const struct buf *reply) {
-    if (scan->wait.whole->client == NULL || !has_shard(s, scan->shard)) return false;
+    if (scan->wait.whole->client == NULL || !topology_has_shard(s->map, scan->shard)) return false;
     if (has_new_primary(s, scan)) {
         outage_pause(s->thread, &scan->wait);
         return true;

@@ -150,7 +150,7 @@ struct survey {
 static const struct topology_shard *shard_of(const struct search_job *job, unsigned part) {
     const struct topology *map = map_of(job);
     unsigned number = job->parts[part].first;
-    return number < map->shard_count && map->shards[number].name ? &map->shards[number] : NULL;
+    return topology_has_shard(map, number) ? &map->shards[number] : NULL;
 }
 
 const char *search_job_confining_site(const struct search_job *job, unsigned part) {

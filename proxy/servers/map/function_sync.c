@@ -10,29 +10,15 @@ struct function_sync {
     struct map_listener listener;
     struct servers *servers;
     bool pending[TOPOLOGY_SHARDS_MAX]; /* by shard number: it still needs the functions */
-    unsigned count;                    /* number of true entries in `pending` */
     bool busy;                         /* a dump or restore is in flight */
     uint16_t shard;                    /* the shard that it is for */
 };
 
-static void clear_pending(struct function_sync *n, uint16_t shard) {
-    if (!n->pending[shard]) return;
-    n->pending[shard] = false;
-    must(n->count > 0);
-    n->count--;
-}
-
 static void map_changed(struct map_listener *l, const struct topology *old, const struct topology *now) {
     struct function_sync *n = LIST_OWNER(l, struct function_sync, listener);
     if (now->is_pool || old->is_pool || topology_shards(old) == 0) return;
-    for (uint16_t i = 0; i < TOPOLOGY_SHARDS_MAX; i++) {
-        bool is = i < now->shard_count && now->shards[i].name,
-             was = i < old->shard_count && old->shards[i].name;
-        if (!is) clear_pending(n, i);
-        if (!is || was || n->pending[i]) continue;
-        n->pending[i] = true;
-        n->count++;
-    }
+    for (uint16_t i = 0; i < TOPOLOGY_SHARDS_MAX; i++)
+        n->pending[i] = topology_has_shard(now, i) && (n->pending[i] || !topology_has_shard(old, i));
 }
 
 static void give_up(struct function_sync *n, const struct buf *reply) {
@@ -48,7 +34,7 @@ static void restored(struct request *r) {
     n->busy = false;
     if (r->flags & REQUEST_FAILED) return; /* no server has replied, so the copy is tried again later */
     if (r->reply.ptr[0] == '-') give_up(n, &r->reply);
-    clear_pending(n, n->shard);
+    n->pending[n->shard] = false;
 }
 
 static void dumped(struct request *r) {
@@ -58,7 +44,7 @@ static void dumped(struct request *r) {
     n->busy = false;
     if (r->flags & REQUEST_FAILED) return;
     if (payload.type != '$' || payload.text.len <= DUMP_EMPTY) {
-        clear_pending(n, n->shard); /* there are no functions, as on servers before 7.0 */
+        n->pending[n->shard] = false; /* there are no functions, as on servers before 7.0 */
         return;
     }
     struct backend *b = n->pending[n->shard] && !s->thread->closing
@@ -81,7 +67,8 @@ static struct backend *source_backend(struct function_sync *n) {
 }
 
 void function_sync_tend(struct function_sync *n) {
-    if (n == NULL || n->count == 0 || n->busy || n->servers->thread->closing) return;
+    if (n == NULL || n->busy || n->servers->thread->closing || !memchr(n->pending, true, sizeof(n->pending)))
+        return;
     do
         n->shard = (uint16_t)((n->shard + 1) % TOPOLOGY_SHARDS_MAX);
     while (!n->pending[n->shard]);
