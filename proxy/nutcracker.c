@@ -295,10 +295,6 @@ bool nutcracker_pools(struct slice yaml, struct buf *names, struct conf_error *e
     return ok;
 }
 
-bool nutcracker_translate(struct slice yaml, const char *pool, struct buf *out, struct conf_error *err) {
-    return read_yaml(yaml, pool, out, NULL, err);
-}
-
 /* --- as a configuration file --- */
 
 bool nutcracker_is(const char *path) {
@@ -311,7 +307,7 @@ static bool read_pool(void *owner, const char *path, struct buf *out, bool *abse
     struct buf yaml = {0};
     bool ok =
         conf_posix_files.read(conf_posix_files.owner, path, nutcracker_is(path) ? &yaml : out, absent, err);
-    if (ok && nutcracker_is(path)) ok = nutcracker_translate(buf_slice(&yaml), n->pool, out, err);
+    if (ok && nutcracker_is(path)) ok = read_yaml(buf_slice(&yaml), n->pool, out, NULL, err);
     buf_deinit(&yaml);
     return ok;
 }

@@ -15,8 +15,6 @@ bool nutcracker_is(const char *path); /* decides by the file's extension */
 
 /* Appends the NUL-terminated name of each pool. On failure `err` names the offending line. */
 bool nutcracker_pools(struct slice yaml, struct buf *names, struct conf_error *err);
-/* Appends the configuration text of one pool. */
-bool nutcracker_translate(struct slice yaml, const char *pool, struct buf *out, struct conf_error *err);
 
 /* A conf_files that presents a YAML file as the configuration text of one pool. files.owner points to this
  * struct. */

@@ -158,12 +158,6 @@ static void ask_free(struct ask *ask) {
     mem_free_sized(ask, sizeof(*ask));
 }
 
-static struct ask *ask_new(struct local_call *call) {
-    struct ask *ask = mem_zalloc(sizeof(*ask));
-    ask->caller = call->client->id;
-    return ask;
-}
-
 static struct ask *ask_of(struct crew_call *call) {
     return LIST_OWNER(call, struct ask, call);
 }
@@ -250,13 +244,14 @@ static void users_known(struct acl_poller_wait *wait) {
 void client_command_filter(struct local_call *call) {
     struct client *c = call->client;
     struct client_filter_context context = {.caller_id = c->id, .databases = c->thread->conf->databases};
-    struct ask *ask = ask_new(call);
+    struct ask *ask = mem_zalloc(sizeof(*ask));
     ask->argv = slices_copy(call->argv, call->argc);
     if (!client_filter_parse(&ask->filter, &context, ask->argv, call->argc, client_reply_begin(c))) {
         client_reply_end(c);
         ask_free(ask);
         return;
     }
+    ask->caller = c->id;
     ask->whole = deferred_create(c, call->spec);
     if (client_filter_unknown_user(&ask->filter, has_user, c->clients)) {
         ask->wait.why = ACL_POLLER_CHANGED;
@@ -297,7 +292,7 @@ void client_command_pause(struct local_call *call) {
             return;
         }
     }
-    struct ask *ask = ask_new(call);
+    struct ask *ask = mem_zalloc(sizeof(*ask));
     ask->pause_us = timeout_ms * 1000;
     ask->all = !writes_only;
     ask->whole = deferred_create(call->client, call->spec);
@@ -351,7 +346,7 @@ void client_command_unblock(struct local_call *call) {
         client_reply_end(call->client);
         return;
     }
-    struct ask *ask = ask_new(call);
+    struct ask *ask = mem_zalloc(sizeof(*ask));
     ask->id = (uint64_t)id;
     ask->with_error = with_error;
     ask->whole = deferred_create(call->client, call->spec);

@@ -313,7 +313,7 @@ static void merge_pairs(const struct job *job, struct buf *out) {
             pairs++;
         }
     }
-    if (pairs == 0 && error_kind_of(buf_slice(&job->shards)) & (ERROR_KIND_NO_PRIMARY | ERROR_KIND_IN_DOUBT))
+    if (pairs == 0 && merge_is_outage(&job->shards))
         buf_append_slice(out, buf_slice(&job->shards));
     else
         buf_printf(out, job->proto == 3 ? "%%%llu\r\n" : "*%llu\r\n",
@@ -391,7 +391,7 @@ static bool shards_answered(struct gather *g) {
     unsigned refused = 0;
     for (unsigned i = 0; i < g->part_count; i++) {
         struct buf *reply = &g->parts[i].reply;
-        bool error = reply->len == 0 || reply->ptr[0] == '-';
+        bool error = merge_is_error(reply);
         refused += error;
         if (!only_reads(job) || error || job->shards.len) continue;
         job->shards = *reply;
@@ -428,8 +428,7 @@ static void ask_both(struct client *c, const struct command_spec *spec, const st
                                              : SLICE("RESETSTAT");
     if (count) memcpy(words + 2, foreign, (size_t)count * sizeof(*words));
     backend_append_words(&text, words, count + 2);
-    bool own = job != NULL;
-    shared_change_send(c, spec, buf_slice(&text), false, own ? shards_answered : NULL, job);
+    shared_change_send(c, spec, buf_slice(&text), false, job ? shards_answered : NULL, job);
     mem_free(words);
     buf_deinit(&text);
 }
@@ -451,13 +450,12 @@ static void run_get(struct client *c, const struct command_spec *spec, const str
 }
 
 static void run_set(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc) {
-    struct slice *own = mem_alloc(2 * (size_t)argc * sizeof(*own)), *foreign = own + argc;
-    int own_count = 0, count = 0;
     if (argc % 2) {
         client_reply_error(c, "ERR wrong number of arguments for 'config|set' command");
-        mem_free(own);
         return;
     }
+    struct slice *own = mem_alloc(2 * (size_t)argc * sizeof(*own)), *foreign = own + argc;
+    int own_count = 0, count = 0;
     for (int i = 2; i < argc; i += 2) {
         struct slice *to = proxy_option_known(argv[i]) ? own + own_count : foreign + count;
         to[0] = argv[i];

@@ -25,7 +25,6 @@
 #include "proxy/features/transactions/transaction.h"
 #include "proxy/regional/regional.h"
 #include "proxy/users/access.h"
-#include <unistd.h>
 
 typedef void local_handler(struct local_call *call);
 

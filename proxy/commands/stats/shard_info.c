@@ -87,12 +87,6 @@ static void index_fields(struct shard_info *info) {
     }
 }
 
-static bool find_field(const struct shard_info *info, struct slice name, unsigned *at) {
-    unsigned found = info->by_name[bucket_of(info, name)];
-    if (found) *at = found - 1;
-    return found != 0;
-}
-
 static void add_word(struct value *v, struct slice word, struct slice if_different) {
     if (v->is_known && !slice_eq(word, slice_of(v->word))) word = if_different;
     snprintf(v->word, sizeof(v->word), "%.*s", slice_shown(word), word.ptr);
@@ -127,9 +121,9 @@ static void add_number(struct value *v, enum field_rule rule, struct slice text)
 }
 
 static void add_fields(struct shard_info *info, struct slice text, bool is_new_host) {
-    unsigned at = 0;
     for (struct slice name, value; info_text_next(&text, &name, &value);) {
-        if (!find_field(info, name, &at)) continue;
+        int at = info->by_name[bucket_of(info, name)] - 1;
+        if (at < 0) continue;
         enum field_rule rule = shard_fields[at].rule;
         if (rule == FIELD_STATUS || rule == FIELD_WORD)
             add_word(&info->values[at], value, rule == FIELD_WORD ? SLICE("mixed") : SLICE("err"));
@@ -300,10 +294,9 @@ double shard_info_keys(const struct shard_info *info) {
 }
 
 static unsigned field_named(const struct shard_info *info, const char *name) {
-    unsigned at = 0;
-    bool exists = find_field(info, slice_of(name), &at);
-    must(exists);
-    return at;
+    unsigned found = info->by_name[bucket_of(info, slice_of(name))];
+    must(found);
+    return found - 1;
 }
 
 static long double number_at(const struct shard_info *info, unsigned at) {

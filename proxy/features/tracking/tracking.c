@@ -487,8 +487,7 @@ static void map_changed(struct map_listener *l, const struct topology *old, cons
 
 struct tracking *tracking_create(struct clients *clients) {
     struct tracking *t = mem_zalloc(sizeof(*t));
-    const struct thread *thread = clients->thread;
-    uint64_t seed = (uint64_t)(uintptr_t)t ^ (uint64_t)io_wall_us(thread->io);
+    uint64_t seed = (uint64_t)(uintptr_t)t ^ (uint64_t)io_wall_us(clients->thread->io);
     t->clients = clients;
     t->thread = clients->thread;
     t->servers = clients->servers;
