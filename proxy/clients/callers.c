@@ -24,8 +24,6 @@ void callers_name(struct backend *b, int64_t token) {
     struct buf text = {0};
     buf_printf(&text, "%lld %s %.*s", (long long)token, client_addr(b->caller, true, address), NAME_BYTES_MAX,
                client_name_text(b->caller->names.name));
-    u->own_requests++;
-    backend_send_words(shared, request_new(u->thread, NULL, request_ignore, NULL),
-                       VERB_ARGV(VERB_CALLER, buf_slice(&text)), VERB_ARGC);
+    backend_ask(shared, request_ignore, NULL, 0, VERB_ARGV(VERB_CALLER, buf_slice(&text)), VERB_ARGC);
     buf_deinit(&text);
 }

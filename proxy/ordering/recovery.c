@@ -173,10 +173,9 @@ static void ask(struct thread *t, struct retry *retry) {
     snprintf(text, sizeof(text), "%" PRIu64 " %" PRIu64 " %" PRId64 " %" PRIu64, name->sender, name->number,
              request_name_age_ms(t, name), name->connection);
     q->epoch = s->map->shards[shard].epoch;
-    u->own_requests++;
     enum verb verb = q->old_name[0] ? VERB_RECEIPT : VERB_OUTCOME;
-    backend_send_words(b, request_new(t, NULL, on_answer, q),
-                       VERB_ARGV(verb, slice_of(q->old_name[0] ? q->old_name : text)), VERB_ARGC);
+    backend_ask(b, on_answer, q, 0, VERB_ARGV(verb, slice_of(q->old_name[0] ? q->old_name : text)),
+                VERB_ARGC);
 }
 
 /* --- beginning --- */

@@ -82,8 +82,7 @@ static unsigned find_or_fetch(struct clients *clients, struct slice name, const 
     struct fetch *f = mem_zalloc(sizeof(*f));
     f->clients = clients;
     buf_append_slice(&f->name, name);
-    u->own_requests++;
-    backend_send_words(b, request_new(clients->thread, NULL, on_text, f), command, 3);
+    backend_ask(b, on_text, f, 0, command, 3);
     return store(clients, name, SCRIPT_IS_REQUESTED);
 }
 

@@ -135,6 +135,14 @@ void backend_send_words(struct backend *b, struct request *r, const struct slice
     append(b, r, at);
 }
 
+void backend_ask(struct backend *b, void (*done)(struct request *r), void *owner, uint32_t part,
+                 const struct slice *words, int count) {
+    struct request *r = request_new(b->upstream->thread, NULL, done, owner);
+    r->part = part;
+    b->upstream->own_requests++;
+    backend_send_words(b, r, words, count);
+}
+
 void backend_send_own(struct backend *b, const struct slice *words, int count,
                       void (*done)(struct request *r)) {
     backend_send_words(b, request_new(b->upstream->thread, NULL, done, b), words, count);

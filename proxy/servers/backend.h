@@ -168,6 +168,9 @@ struct backend *backend_for_pushes(struct upstream *u,
 /* Sends `r`. `text` is a complete request in multibulk form. */
 void backend_send(struct backend *b, struct request *r, const char *text, size_t len);
 void backend_send_words(struct backend *b, struct request *r, const struct slice *words, int count);
+/* Sends a request that does not count as the load of clients. The request gets `owner` and `part`. */
+void backend_ask(struct backend *b, void (*done)(struct request *r), void *owner, uint32_t part,
+                 const struct slice *words, int count);
 /* Resends `r` on `to`, copying its bytes from the outlet of `from`. */
 void backend_send_on(struct backend *to, struct backend *from, struct request *r);
 /* For request_ops.refused: whether the error is that of a former primary, so that its successor can run `r`.

@@ -67,10 +67,8 @@ void backend_offer_memory(struct backend *b) {
 }
 
 static void offer(struct backend *b, enum verb verb) {
-    struct request *r = request_new(b->upstream->thread, NULL, on_offer_answered, b);
-    r->part = verb;
-    b->upstream->own_requests++;
-    backend_send_words(b, r, VERB_ARGV(verb, slice_of(verb == VERB_HALT ? VERB_HALT_WAITS : "")), VERB_ARGC);
+    backend_ask(b, on_offer_answered, b, verb,
+                VERB_ARGV(verb, slice_of(verb == VERB_HALT ? VERB_HALT_WAITS : "")), VERB_ARGC);
 }
 
 /* No client's request is sent behind the offer, so its timeout cannot end a pop. A client's user may lack the

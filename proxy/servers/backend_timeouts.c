@@ -107,8 +107,7 @@ static int64_t measure_silence_us(struct upstream *u, const struct request *r, i
             u->refuses_pings = false;
         }
         u->pinged_us = now_us;
-        u->own_requests += b != NULL;
-        if (b) backend_send_words(b, request_new(u->thread, NULL, on_pong, u), &SLICE("PING"), 1);
+        if (b) backend_ask(b, on_pong, u, 0, &SLICE("PING"), 1);
     }
     return u->silent_us ? now_us - u->silent_us : 0;
 }

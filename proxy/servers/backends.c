@@ -130,8 +130,7 @@ bool backends_drained(const struct upstream *u) {
 void backends_probe(struct upstream *u) {
     struct backend *b = upstream_is_down(u) ? NULL : backend_shared(u, 0, 2);
     if (b == NULL || b->first) return;
-    u->own_requests++;
-    backend_send_own(b, &SLICE("PING"), 1, request_ignore);
+    backend_ask(b, request_ignore, NULL, 0, &SLICE("PING"), 1);
 }
 
 void backends_close(struct upstream *u) {

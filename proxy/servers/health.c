@@ -85,8 +85,7 @@ static void checked(struct request *r) {
 }
 
 static void ping(struct upstream *u, struct backend *b, void (*done)(struct request *r)) {
-    u->own_requests++;
-    backend_send_words(b, request_new(u->thread, NULL, done, u), &SLICE("PING"), 1);
+    backend_ask(b, done, u, 0, &SLICE("PING"), 1);
 }
 
 /* Handles the reply to COMMAND INFO HELLO. RESP3 support must be known in advance, because the proxy
@@ -101,9 +100,8 @@ static void on_resp3_support(struct request *r) {
 }
 
 static void ask_for_resp3(struct upstream *u, struct backend *b) {
-    u->own_requests++;
-    backend_send_words(b, request_new(u->thread, NULL, on_resp3_support, u),
-                       (struct slice[]){SLICE("COMMAND"), SLICE("INFO"), SLICE("HELLO")}, 3);
+    backend_ask(b, on_resp3_support, u, 0, (struct slice[]){SLICE("COMMAND"), SLICE("INFO"), SLICE("HELLO")},
+                3);
 }
 
 /* An ejected server is checked often, whatever the interval, so that it is readmitted quickly. */
@@ -141,9 +139,7 @@ static void test_read(const struct servers *s, unsigned shard, int64_t now_us) {
     char tag[SLOTS_TAG_CHARS + 1], key[sizeof(TEST_KEY_PREFIX) + sizeof(tag) + 2];
     snprintf(key, sizeof(key), TEST_KEY_PREFIX "{%s}", slots_tag_for(slot, tag));
     u->test_read.is_sent = true;
-    u->own_requests++;
-    backend_send_words(b, request_new(u->thread, NULL, on_test_read, u),
-                       (struct slice[]){SLICE("GET"), slice_of(key)}, 2);
+    backend_ask(b, on_test_read, u, 0, (struct slice[]){SLICE("GET"), slice_of(key)}, 2);
 }
 
 static void check(struct upstream *u, int64_t now_us, int64_t stalled_us) {

@@ -234,20 +234,11 @@ static void on_acl_list(struct request *r) {
     count_reply(c, r);
 }
 
-static void send_request(struct acl_poller *c, uint32_t part, void (*on_reply)(struct request *r),
-                         const char *command, const char *argument) {
-    struct backend *b = c->of[part & UINT16_MAX].conn;
-    struct request *r = request_new(thread_of(c), NULL, on_reply, c);
-    r->part = part;
-    b->upstream->own_requests++;
-    backend_send_words(b, r, (struct slice[]){slice_of(command), slice_of(argument)}, 2);
-}
-
 static void ask_for_list(struct acl_poller *c, uint32_t part, uint64_t version) {
     struct answer *a = &c->of[part & UINT16_MAX];
     a->asked_version = version;
     a->lists_pending++;
-    send_request(c, part, on_acl_list, "ACL", "LIST");
+    backend_ask(a->conn, on_acl_list, c, part, (struct slice[]){SLICE("ACL"), SLICE("LIST")}, 2);
 }
 
 /* Returns 0 if the reply to INFO has no version. */
@@ -314,7 +305,7 @@ static void ask(struct acl_poller *c, uint16_t shard) {
     if (c->of[shard].unversioned)
         ask_for_list(c, part, 0);
     else
-        send_request(c, part, on_info, "INFO", "stats");
+        backend_ask(c->of[shard].conn, on_info, c, part, (struct slice[]){SLICE("INFO"), SLICE("stats")}, 2);
 }
 
 static void begin(struct acl_poller *c) {

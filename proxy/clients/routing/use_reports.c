@@ -50,9 +50,7 @@ static void poll_policies(struct use_reports *reports, int64_t now_us) {
         struct backend *b = now_us >= u->uses.poll_us ? backend_shared(u, 0, 2) : NULL;
         if (b == NULL) continue;
         u->uses.poll_us = now_us + POLL_US;
-        u->own_requests++;
-        backend_send_words(b, request_new(u->thread, NULL, on_policy, u),
-                           (struct slice[]){SLICE("INFO"), SLICE("memory")}, 2);
+        backend_ask(b, on_policy, u, 0, (struct slice[]){SLICE("INFO"), SLICE("memory")}, 2);
     }
 }
 
@@ -158,9 +156,8 @@ static size_t send_touch(const struct delivery *first, size_t count) {
         return taken;
     }
     u->thread->stats.uses_sent += taken;
-    u->own_requests++;
     u->uses.unanswered++;
-    backend_send_words(b, request_new(u->thread, NULL, on_touched, u), words, argc);
+    backend_ask(b, on_touched, u, 0, words, argc);
     return taken;
 }
 

@@ -70,31 +70,23 @@ static void on_finding(struct request *r) {
     check->answered(check->owner);
 }
 
-static void ask(struct backend *b, void (*done)(struct request *r), void *owner, unsigned part,
-                const struct slice *words, int count) {
-    struct request *r = request_new(b->upstream->thread, NULL, done, owner);
-    r->part = part;
-    b->upstream->own_requests++;
-    backend_send_words(b, r, words, count);
-}
-
 unsigned copy_check_send(struct copy_check *check, unsigned copy, struct backend *b,
                          void (*answered)(void *owner), void *owner) {
     check->answered = answered;
     check->owner = owner;
     if (check->rule == COPIES_SCRIPT) {
         if (b->ignores_share) return 0; /* then it has no digests either */
-        ask(b, on_finding, check, copy, VERB_ARGV(VERB_WRITES, SLICE("")), VERB_ARGC);
+        backend_ask(b, on_finding, check, copy, VERB_ARGV(VERB_WRITES, SLICE("")), VERB_ARGC);
         return 1;
     }
     if (check->rule == COPIES_LENGTH) {
-        ask(b, on_finding, check, copy, (struct slice[]){SLICE("XLEN"), name_of(check->keys)}, 2);
+        backend_ask(b, on_finding, check, copy, (struct slice[]){SLICE("XLEN"), name_of(check->keys)}, 2);
         return 1;
     }
     for (unsigned k = 0; k < check->count; k++) {
         unsigned part = k * ROUTER_COPIES_MAX + copy;
-        ask(b, on_ttl, check, part, (struct slice[]){SLICE("PTTL"), name_of(&check->keys[k])}, 2);
-        ask(b, on_finding, check, part, (struct slice[]){SLICE("DUMP"), name_of(&check->keys[k])}, 2);
+        backend_ask(b, on_ttl, check, part, (struct slice[]){SLICE("PTTL"), name_of(&check->keys[k])}, 2);
+        backend_ask(b, on_finding, check, part, (struct slice[]){SLICE("DUMP"), name_of(&check->keys[k])}, 2);
     }
     return 2 * check->count;
 }
@@ -156,8 +148,8 @@ unsigned copy_check_overwrite(const struct copy_check *check, unsigned copy, uns
                             num_format_int64(digits, k->ttl_ms[reference] < 0 ? 0 : k->ttl_ms[reference])};
         struct slice payload = resp_first_token(buf_slice(&k->findings[reference])).text;
         hints_note_repair(check->thread, k->key, copy, HINTS_RESTORED);
-        ask(b, done, owner, copy,
-            (struct slice[]){SLICE("RESTORE"), name_of(k), ttl, payload, SLICE("REPLACE")}, 5);
+        backend_ask(b, done, owner, copy,
+                    (struct slice[]){SLICE("RESTORE"), name_of(k), ttl, payload, SLICE("REPLACE")}, 5);
         sent++;
     }
     return sent;

@@ -96,8 +96,7 @@ static void count_keys(struct upstream *u, int64_t now_us) {
     struct backend *b = backend_shared(u, 0, 2);
     if (b == NULL) return;
     u->counting = true;
-    u->own_requests++;
-    backend_send_words(b, request_new(u->thread, NULL, counted, u), &SLICE("DBSIZE"), 1);
+    backend_ask(b, counted, u, 0, &SLICE("DBSIZE"), 1);
 }
 
 void pool_tend(struct servers *s, int64_t now_us) {

@@ -14,10 +14,8 @@
 static bool ask(struct rebuild *r, struct upstream *u, int db, void (*done)(struct request *r),
                 const struct slice *words, int count) {
     struct backend *b = backend_shared(u, db, 2);
-    if (b == NULL) return false;
-    u->own_requests++;
-    backend_send_words(b, request_new(u->thread, NULL, done, r), words, count);
-    return true;
+    if (b) backend_ask(b, done, r, 0, words, count);
+    return b != NULL;
 }
 
 /* Returns true, and ends the step, unless the reply has this type. */

@@ -78,12 +78,8 @@ static struct upstream *upstream_of(const struct target *target) {
 static bool ask(struct upstream *u, int db, struct target *target, unsigned part,
                 void (*done)(struct request *r), const struct slice *words, int count) {
     struct backend *b = u ? backend_shared(u, db, 2) : NULL;
-    if (b == NULL) return false;
-    struct request *r = request_new(u->thread, NULL, done, target);
-    r->part = part;
-    u->own_requests++;
-    backend_send_words(b, r, words, count);
-    return true;
+    if (b) backend_ask(b, done, target, part, words, count);
+    return b != NULL;
 }
 
 static void report_error(struct target *target, struct slice reply) {
