@@ -168,4 +168,9 @@ static inline void *list_take_first(struct link *head, size_t offset) {
 #define LIST_DRAIN(type, it, head, member)                                                                   \
     for (type * it; (it = list_take_first(head, offsetof(type, member))) != NULL;)
 
+/* A number as the key of a map. */
+static inline struct slice number_key(const uint64_t *number) {
+    return (struct slice){(const char *)number, sizeof(*number)};
+}
+
 #endif

@@ -17,7 +17,7 @@
 #define NAMED_MAX   4096  /* lost slots invalidate this many keys at once; beyond that, all keys in turns */
 
 static struct tracker *tracker_by(const struct tracking *t, uint64_t id) {
-    return map_get(&t->by_id, tracking_id(&id));
+    return map_get(&t->by_id, number_key(&id));
 }
 
 /* --- the table of readers --- */
@@ -216,7 +216,7 @@ static struct tracker *tracker_new(struct client *c) {
     list_init(&tracker->waits);
     map_init(&tracker->mode.prefixes, t->by_id.seed);
     list_append(&t->trackers, &tracker->all);
-    map_put(&t->by_id, tracking_id(&c->id), tracker);
+    map_put(&t->by_id, number_key(&c->id), tracker);
     t->count++;
     if (t->first_id == 0) t->first_id = c->id;
     c->tracker = tracker;
@@ -240,7 +240,7 @@ void tracking_drop(struct client *c) {
     map_deinit(&tracker->mode.prefixes);
     pending_free(tracker);
     tracking_conns_release(&tracker->conns);
-    map_remove(&t->by_id, tracking_id(&c->id));
+    map_remove(&t->by_id, number_key(&c->id));
     list_remove(&tracker->all);
     mem_free_sized(tracker, sizeof(*tracker));
     c->tracker = NULL;
@@ -252,7 +252,7 @@ void tracking_drop(struct client *c) {
 }
 
 void tracking_leave(struct client *c) {
-    if (unlikely(c->flags & CLIENT_TARGET)) map_remove(&c->clients->tracking->targets, tracking_id(&c->id));
+    if (unlikely(c->flags & CLIENT_TARGET)) map_remove(&c->clients->tracking->targets, number_key(&c->id));
     tracking_drop(c);
 }
 

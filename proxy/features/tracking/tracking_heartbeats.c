@@ -24,7 +24,7 @@ void heartbeats_write(const struct tracking *t, struct buf *text) {
 void heartbeats_take(struct client *target, struct slice text) {
     struct tracking *t = target->clients->tracking;
     struct buf key = {0};
-    buf_append_slice(&key, tracking_id(&target->id));
+    buf_append_slice(&key, number_key(&target->id));
     buf_append_slice(&key, text);
     struct sender *sender = map_get(&t->senders_by_key, buf_slice(&key));
     if (sender) {
@@ -53,7 +53,7 @@ static void send_heartbeats(struct tracking *t) {
     heartbeats_write(t, &text);
     LIST_EACH(struct tracker, tracker, &t->trackers, all) {
         uint64_t target = tracker->remote_target;
-        if (target && target == tracker->mode.redirect && !map_put(&sent, tracking_id(&target), t))
+        if (target && target == tracker->mode.redirect && !map_put(&sent, number_key(&target), t))
             tracking_mail(t, request_new(t->thread, NULL, request_ignore, NULL), target, buf_slice(&text));
     }
     buf_deinit(&text);

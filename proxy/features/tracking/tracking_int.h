@@ -77,7 +77,6 @@ void tracking_send_queued(struct tracker *t);
  * writes_step_done for each when its target has it. */
 unsigned tracking_redirect_queued(struct tracker *t);
 void redirected_free(struct tracking *t);
-struct slice tracking_id(const uint64_t *id); /* a client id as a map key */
 /* Publishes `text` to the target's mailbox, as the request `r`. */
 void tracking_mail(struct tracking *t, struct request *r, uint64_t target, struct slice text);
 /* Passes encoded keys, or "" for all, to a REDIRECT target of this thread. Returns false if it is gone. */

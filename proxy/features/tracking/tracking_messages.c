@@ -10,10 +10,6 @@
 
 #define MAILBOX_PREFIX "__torc__:invalidate:"
 
-struct slice tracking_id(const uint64_t *id) {
-    return (struct slice){(const char *)id, sizeof(*id)};
-}
-
 /* Whether the queue has only a reply that waits for pushes, as after tracking_catch_up. */
 static bool catches_up(const struct client *c) {
     return c->first->spec == NULL && !(c->first->flags & REQUEST_ANSWERED);
@@ -82,17 +78,13 @@ void redirected_free(struct tracking *t) {
     LIST_FOR(at, next, &t->redirected) delivery_free(LIST_OWNER(at, struct delivery, link));
 }
 
-static struct tracking *tracking_of(void *clients) {
-    return ((struct clients *)clients)->tracking;
-}
-
 static void mark_target(struct client *c) {
     c->flags |= CLIENT_TARGET;
-    map_put(&c->clients->tracking->targets, tracking_id(&c->id), c);
+    map_put(&c->clients->tracking->targets, number_key(&c->id), c);
 }
 
 static bool find(struct tracking *t, uint64_t id) {
-    if (map_get(&t->targets, tracking_id(&id))) return true;
+    if (map_get(&t->targets, number_key(&id))) return true;
     LIST_EACH(struct client, c, &t->clients->all, all) {
         if (c->id != id || c->flags & (CLIENT_CLOSED | CLIENT_CLOSE_WHEN_SENT)) continue;
         mark_target(c);
@@ -103,14 +95,14 @@ static bool find(struct tracking *t, uint64_t id) {
 
 /* A RESP2 client can receive the message only while it is subscribed. */
 bool tracking_tell_target(struct tracking *t, uint64_t target, struct slice keys) {
-    struct client *to = map_get(&t->targets, tracking_id(&target));
+    struct client *to = map_get(&t->targets, number_key(&target));
     if (to && (to->out.writer.proto == 3 || to->listens)) push(to, keys, false);
     return to != NULL;
 }
 
 static bool visit(void *member, struct crew_call *call) {
     struct delivery *p = LIST_OWNER(call, struct delivery, call);
-    struct tracking *t = tracking_of(member);
+    struct tracking *t = ((struct clients *)member)->tracking;
     p->missed = p->found ? !find(t, p->target) : !tracking_tell_target(t, p->target, buf_slice(&p->keys));
     return true;
 }
@@ -131,7 +123,7 @@ static void report_broken_redirect(struct tracker *t) {
 }
 
 static struct tracker *sender_of(const struct delivery *p) {
-    return map_get(&p->tracking->by_id, tracking_id(&p->from));
+    return map_get(&p->tracking->by_id, number_key(&p->from));
 }
 
 static void finish(struct delivery *p) {

@@ -25,8 +25,7 @@ struct prefix {
     struct tracker **trackers; /* owned; the trackers are borrowed */
     size_t count;
     struct link due;
-    struct slice *keys; /* owned; the slices point into the current message */
-    size_t key_count, key_cap;
+    struct buf keys; /* slices, which point into the current message */
 };
 
 /* --- invalidations from servers --- */
@@ -50,11 +49,7 @@ static void match_key(struct broadcast *b, struct slice key) {
     for (size_t len = 0; len <= key.len && len <= b->prefix_len_max; len++) {
         struct prefix *p = map_get(&b->prefixes, (struct slice){key.ptr, len});
         if (p == NULL) continue;
-        if (p->key_count == p->key_cap) {
-            p->key_cap = p->key_cap ? 2 * p->key_cap : 4;
-            p->keys = mem_realloc(p->keys, p->key_cap * sizeof(*p->keys));
-        }
-        p->keys[p->key_count++] = key;
+        buf_append(&p->keys, &key, sizeof(key));
         if (!list_linked(&p->due)) list_append(&b->due, &p->due);
         return; /* prefixes of one set do not overlap, so no other can match */
     }
@@ -72,8 +67,8 @@ static void invalidated(struct tracking_conns *tc, struct slice names, bool all)
         match_key(b, token.text);
     LIST_DRAIN(struct prefix, p, &b->due, due) {
         for (size_t i = 0; i < p->count; i++)
-            tracking_send(p->trackers[i], p->keys, p->key_count, false);
-        p->key_count = 0;
+            tracking_send(p->trackers[i], (void *)p->keys.ptr, p->keys.len / sizeof(struct slice), false);
+        buf_clear(&p->keys);
     }
 }
 
@@ -180,7 +175,7 @@ static void broadcast_end(struct broadcast *b) {
     while (map_next(&b->prefixes, &cursor, &name, &value)) {
         struct prefix *p = value;
         mem_free(p->trackers);
-        mem_free(p->keys);
+        buf_deinit(&p->keys);
         mem_free_sized(p, sizeof(*p));
     }
     map_deinit(&b->prefixes);

@@ -114,7 +114,7 @@ static void on_rebuild_step(struct rebuild *rebuild, struct slice error) {
 
 static struct target *target_of(struct repair *r, uint16_t shard) {
     uint64_t server = hints_server_id(r->servers->map->shards[shard].name);
-    struct slice id = {(const char *)&server, sizeof(server)};
+    struct slice id = number_key(&server);
     struct target *target = map_get(&r->targets, id);
     if (target == NULL) {
         target = mem_zalloc(sizeof(*target));

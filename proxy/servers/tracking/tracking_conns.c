@@ -225,12 +225,8 @@ static void track(struct tracking_conns *tc, struct backend *b) {
     mem_free(words);
 }
 
-static struct slice key_of(const uint64_t *number) {
-    return (struct slice){(const char *)number, sizeof(*number)};
-}
-
 static struct tracking_conns *find(struct servers *s, uint64_t number) {
-    return map_get(&s->tracking_conns_by_number, key_of(&number));
+    return map_get(&s->tracking_conns_by_number, number_key(&number));
 }
 
 /* A request that has outlived its set falls back to the common connections. So does one for a side connection
@@ -272,7 +268,7 @@ struct tracking_conns *tracking_conns_create(struct servers *s, const struct tra
     tc->proto = 2;
     list_init(&tc->inval_conns);
     list_append(&s->tracking_conns, &tc->all);
-    map_put(&s->tracking_conns_by_number, key_of(&tc->number), tc);
+    map_put(&s->tracking_conns_by_number, number_key(&tc->number), tc);
     return tc;
 }
 
@@ -399,7 +395,7 @@ static void poll_inval_conns(struct tracking_conns *tc) {
 
 static void destroy(struct tracking_conns *tc) {
     list_remove(&tc->all);
-    map_remove(&tc->servers->tracking_conns_by_number, key_of(&tc->number));
+    map_remove(&tc->servers->tracking_conns_by_number, number_key(&tc->number));
     mem_free(tc->backends);
     mem_free(tc->words);
     mem_free_sized(tc, sizeof(*tc));
