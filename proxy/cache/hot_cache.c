@@ -27,20 +27,16 @@ struct hot_cache {
     struct budget budgets[TOPOLOGY_SHARDS_MAX]; /* by shard number */
 };
 
-struct cache_client {
-    struct own_writes writes;
-};
-
-static struct cache_client *state_of(struct client *c) {
-    if (unlikely(c->cache_client == NULL)) c->cache_client = mem_zalloc(sizeof(*c->cache_client));
-    return c->cache_client;
+static struct own_writes *writes_of(struct client *c) {
+    if (unlikely(c->own_writes == NULL)) c->own_writes = mem_zalloc(sizeof(*c->own_writes));
+    return c->own_writes;
 }
 
 void hot_cache_leave(struct client *c) {
-    if (c->cache_client == NULL) return;
-    own_writes_deinit(&c->cache_client->writes);
-    mem_free_sized(c->cache_client, sizeof(*c->cache_client));
-    c->cache_client = NULL;
+    if (c->own_writes == NULL) return;
+    own_writes_deinit(c->own_writes);
+    mem_free_sized(c->own_writes, sizeof(*c->own_writes));
+    c->own_writes = NULL;
 }
 
 /* --- changes on the servers --- */
@@ -84,7 +80,7 @@ static void on_map_changed(struct map_listener *l, const struct topology *old, c
 void hot_cache_observe(struct client *c, const struct command_spec *spec, const struct slice *argv,
                        int argc) {
     struct hot_cache *cache = c->clients->hot_cache;
-    struct own_writes *writes = &state_of(c)->writes;
+    struct own_writes *writes = writes_of(c);
     own_writes_settle(writes, c, &cache->store);
     if (!own_writes_applies(spec)) return;
     /* A script may write keys that it has not declared. */
@@ -125,7 +121,7 @@ static bool make_id(const struct cache_read *read, struct buf *id) {
 
 static bool is_usable(const struct cache_entry *e, const struct client *c) {
     int64_t now_us = io_now_us(c->thread->io);
-    return !e->is_too_large && e->serial > c->cache_client->writes.entries_after && now_us < e->expires_us &&
+    return !e->is_too_large && e->serial > c->own_writes->entries_after && now_us < e->expires_us &&
            now_us - e->asked_us < (int64_t)c->thread->conf->hot_key_max_age_ms * 1000;
 }
 
@@ -196,7 +192,7 @@ bool hot_cache_serve(struct client *c, const struct command_spec *spec, const st
     if (!cache_fill_supports(spec, argc) || !may_use_cache(c)) return false;
     uint64_t hash = upstream_hash(argv[1]);
     struct cache_key *key = cache_store_count_read(&cache->store, hash, (unsigned)t->conf->hot_key_min_reads);
-    if (key == NULL || own_writes_cover(&c->cache_client->writes, hash)) return false;
+    if (key == NULL || own_writes_cover(c->own_writes, hash)) return false;
     if (!topology_may_keep(c->servers->map, t->conf->site, c->db, argv[1])) return false;
     struct cache_read read = {c->clients, &cache->store, 0, spec, argv, argc, c->db, c->out.writer.proto};
     if (!make_id(&read, &cache->id)) return false;
@@ -236,8 +232,7 @@ void hot_cache_close(struct clients *clients) {
 static void switch_on(struct clients *clients) {
     clients->hot_cache_is_on = true;
     LIST_EACH(struct client, c, &clients->all, all) { /* their writes in flight were not observed */
-        if (!(c->flags & CLIENT_CLOSED) && (c->first || c->transaction))
-            own_writes_add_any_key(&state_of(c)->writes);
+        if (!(c->flags & CLIENT_CLOSED) && (c->first || c->transaction)) own_writes_add_any_key(writes_of(c));
     }
 }
 

@@ -76,7 +76,7 @@ enum client_wait {
 struct abandonment;
 struct access;
 struct signal_queue;
-struct cache_client;
+struct own_writes;
 struct hot_cache;
 struct subscriber_counts;
 struct backend;
@@ -252,13 +252,13 @@ struct client {
     bool has_internal_login;         /* that user has also given an internal password */
     bool has_logged_in;              /* once, even if a RESET has followed */
     struct client_names names;
-    struct backend *own;               /* owned; its private connection while it blocks or watches */
-    struct transaction *transaction;   /* owned; NULL outside MULTI when no keys are watched */
-    struct batch *batch;               /* owned by batch.c; NULL unless it has requests across shards */
-    struct subscriber *subscriber;     /* owned by subscriptions.c; NULL: none */
-    struct tracker *tracker;           /* owned by tracking.c; NULL: tracking is off */
-    struct waiter *waiter;             /* owned by waiters.c; NULL unless it blocks on several shards */
-    struct cache_client *cache_client; /* owned by cache/hot_cache.c; NULL until the cache sees it */
+    struct backend *own;             /* owned; its private connection while it blocks or watches */
+    struct transaction *transaction; /* owned; NULL outside MULTI when no keys are watched */
+    struct batch *batch;             /* owned by batch.c; NULL unless it has requests across shards */
+    struct subscriber *subscriber;   /* owned by subscriptions.c; NULL: none */
+    struct tracker *tracker;         /* owned by tracking.c; NULL: tracking is off */
+    struct waiter *waiter;           /* owned by waiters.c; NULL unless it blocks on several shards */
+    struct own_writes *own_writes;   /* owned by cache/hot_cache.c; NULL until the cache sees it */
     struct departure *departure; /* owned by departure.c; NULL unless it sends behind a blocking command */
     uint64_t blocked_serial;     /* of its latest request that was found to block (departure.h) */
     struct fresh_client *fresh;  /* owned by fresh_reads.c; NULL under other read policies */

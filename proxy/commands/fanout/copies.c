@@ -35,13 +35,11 @@ static void rebuild(struct client *c, const struct slice *argv, int argc) {
     const struct topology *map = c->servers->map;
     uint16_t shard = argc == 3 ? topology_shard_named(map, argv[2]) : TOPOLOGY_NONE;
     if (shard == TOPOLOGY_NONE) {
-        resp_error(client_reply_begin(c),
-                   "ERR DEBUG POOL-REBUILD takes the name of one server, as in INFO pool");
-    } else {
-        hints_distrust(c->thread, hints_server_id(map->shards[shard].name), 0);
-        resp_ok(client_reply_begin(c));
+        client_reply_error(c, "ERR DEBUG POOL-REBUILD takes the name of one server, as in INFO pool");
+        return;
     }
-    client_reply_end(c);
+    hints_distrust(c->thread, hints_server_id(map->shards[shard].name), 0);
+    client_reply_ok(c);
 }
 
 bool copies_take_global(struct client *c, const struct command_spec *spec, const struct slice *argv,

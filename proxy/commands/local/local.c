@@ -151,10 +151,6 @@ static void local_command_getkeysandflags(struct local_call *call) {
     describe_getkeysandflags(call->reply, NULL, call->argv + 2, call->argc - 2);
 }
 
-static void local_help(struct local_call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(call->spec->parent));
-}
-
 static void local_cluster_keyslot(struct local_call *call) {
     resp_int(call->reply, pins_slot(&call->client->servers->map->pins, call->client->db, call->argv[2]));
 }
@@ -302,7 +298,7 @@ void local_run(struct client *c, const struct command_spec *spec, const struct s
     if (entry)
         entry->run(&call);
     else if (is_help(spec))
-        local_help(&call);
+        describe_help(call.reply, argv[0], command_by_id(spec->parent));
     else
         resp_errorf(call.reply, "ERR '%s' is known to Torc but not built yet", spec->name);
     client_reply_end(c);

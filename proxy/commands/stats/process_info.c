@@ -10,17 +10,15 @@
 #include <math.h>
 #include <sys/resource.h>
 
-#define LINE(out, ...) buf_printf(out, __VA_ARGS__)
-
 static void put(struct buf *out, const char *name, uint64_t value) {
-    LINE(out, "%s:%llu\r\n", name, (unsigned long long)value);
+    buf_printf(out, "%s:%llu\r\n", name, (unsigned long long)value);
 }
 
 static void put_human(struct buf *out, const char *name, uint64_t bytes) {
     char text[32];
     num_format_memory_human(text, bytes);
     put(out, name, bytes);
-    LINE(out, "%s_human:%s\r\n", name, text);
+    buf_printf(out, "%s_human:%s\r\n", name, text);
 }
 
 void process_info_server(const struct thread *t, const struct metrics_totals *totals, struct buf *out) {
@@ -33,7 +31,7 @@ void process_info_server(const struct thread *t, const struct metrics_totals *to
                                                     .config_file = crew->config_file,
                                                     .port = t->conf->port,
                                                     .started_us = t->started_us});
-    LINE(out, "torc_role:proxy\r\nthreads:%d\r\n", t->conf->threads);
+    buf_printf(out, "torc_role:proxy\r\nthreads:%d\r\n", t->conf->threads);
 }
 
 void process_info_clients(const struct thread *t, const struct metrics_totals *totals, struct buf *out) {
@@ -48,14 +46,15 @@ void process_info_clients(const struct thread *t, const struct metrics_totals *t
     put(out, "monitor_clients", totals->monitors);
     put(out, "watching_clients", totals->watchers);
     for (unsigned i = 0; i < WAITS_REASONS; i++)
-        if (totals->waits[i]) LINE(out, "waiting_for_%s:clients=%zu\r\n", waits_names[i], totals->waits[i]);
+        if (totals->waits[i])
+            buf_printf(out, "waiting_for_%s:clients=%zu\r\n", waits_names[i], totals->waits[i]);
     put(out, "client_recent_max_input_buffer", totals->input_bytes_max);
     put(out, "client_recent_max_output_buffer", totals->output_bytes_max);
     const struct clients *clients = t->members[CREW_CLIENTS];
     int64_t pause_us = num_clamp(clients->paused_until_us - io_now_us(t->io), 0, INT64_MAX);
     const char *actions = clients->pauses_all ? "all" : "write";
-    LINE(out, "paused_reason:%s\r\npaused_actions:%s\r\n", pause_us ? "client_pause" : "none",
-         pause_us ? actions : "none");
+    buf_printf(out, "paused_reason:%s\r\npaused_actions:%s\r\n", pause_us ? "client_pause" : "none",
+               pause_us ? actions : "none");
     put(out, "paused_timeout_milliseconds", (uint64_t)pause_us / 1000);
 }
 
@@ -102,23 +101,25 @@ void process_info_stats(const struct thread *t, const struct metrics_totals *tot
                 {"tracking_total_prefixes", totals->tracking.prefixes}};
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++)
         put(out, rows[i].name, rows[i].value);
-    LINE(out, "instantaneous_input_kbps:%.2f\r\ninstantaneous_output_kbps:%.2f\r\n",
-         (double)pace->bytes_in / 1024, (double)pace->bytes_out / 1024);
+    buf_printf(out, "instantaneous_input_kbps:%.2f\r\ninstantaneous_output_kbps:%.2f\r\n",
+               (double)pace->bytes_in / 1024, (double)pace->bytes_out / 1024);
 }
 
 /* The proxy presents itself as a primary without replicas, as it does in ROLE. */
 void process_info_replication(const struct thread *t, const struct metrics_totals *totals, struct buf *out) {
-    LINE(out, "role:master\r\nconnected_slaves:0\r\nmaster_failover_state:no-failover\r\n");
-    LINE(out, "master_replid:%s\r\nmaster_replid2:%040d\r\n", t->crew->run_id, 0);
-    LINE(out, "master_repl_offset:0\r\nsecond_repl_offset:-1\r\nrepl_backlog_active:0\r\n");
-    LINE(out, "repl_backlog_size:0\r\nrepl_backlog_first_byte_offset:0\r\nrepl_backlog_histlen:0\r\n");
+    buf_printf(out, "role:master\r\nconnected_slaves:0\r\nmaster_failover_state:no-failover\r\n");
+    buf_printf(out, "master_replid:%s\r\nmaster_replid2:%040d\r\n", t->crew->run_id, 0);
+    buf_printf(out, "master_repl_offset:0\r\nsecond_repl_offset:-1\r\nrepl_backlog_active:0\r\n");
+    buf_printf(out, "repl_backlog_size:0\r\nrepl_backlog_first_byte_offset:0\r\nrepl_backlog_histlen:0\r\n");
 }
 
 void process_info_cpu(const struct thread *t, const struct metrics_totals *totals, struct buf *out) {
     struct rusage use = {0};
     getrusage(RUSAGE_SELF, &use);
-    LINE(out, "proxy_used_cpu_sys:%ld.%06ld\r\n", (long)use.ru_stime.tv_sec, (long)use.ru_stime.tv_usec);
-    LINE(out, "proxy_used_cpu_user:%ld.%06ld\r\n", (long)use.ru_utime.tv_sec, (long)use.ru_utime.tv_usec);
+    buf_printf(out, "proxy_used_cpu_sys:%ld.%06ld\r\n", (long)use.ru_stime.tv_sec,
+               (long)use.ru_stime.tv_usec);
+    buf_printf(out, "proxy_used_cpu_user:%ld.%06ld\r\n", (long)use.ru_utime.tv_sec,
+               (long)use.ru_utime.tv_usec);
 }
 
 /* The proxy's memory is no part of used_memory, which programs compare with maxmemory. */
