@@ -34,6 +34,7 @@
     X(AWAITS_ROLE, "MASTERDOWN this server holds*")                  /* server/coordination/guard/readiness.c */ \
     X(SLOT_UNSERVED, "CLUSTERDOWN Hash slot not served*")            /* server/cluster/gate.c */ \
     X(SLOTS_UNCOVERED, "CLUSTERDOWN The cluster is down*")           /* server/cluster/gate.c */ \
+    X(UNREACHED, "CLUSTERDOWN Shard * cannot be reached: *")         /* server/coordination/transaction/links.c */ \
     X(SEVERAL_SLOTS, "CROSSSLOT Keys in request don't hash to the same slot*") /* server/cluster/gate.c */ \
     X(SEVERAL_SHARDS, "CROSSSLOT Keys in request belong to different shards") /* server/cluster/cluster.h */ \
     X(TOO_LARGE_TO_CROSS, "ERR values too large to cross*")          /* server/coordination/transaction/work_int.h */ \

@@ -18,10 +18,21 @@ bool error_is(struct slice message, enum error_code code) {
     return false;
 }
 
-struct slice error_cause(struct slice message) {
-    if (!error_is(message, ERROR_EXEC_REFUSED)) return message;
-    size_t skipped = strcspn(patterns[ERROR_EXEC_REFUSED][0], "*");
+/* What follows the fixed beginning of the code's wording. */
+static struct slice after_wording(struct slice message, enum error_code code) {
+    size_t skipped = strcspn(patterns[code][0], "*");
     return (struct slice){message.ptr + skipped, message.len - skipped};
+}
+
+struct slice error_cause(struct slice message) {
+    return error_is(message, ERROR_EXEC_REFUSED) ? after_wording(message, ERROR_EXEC_REFUSED) : message;
+}
+
+struct slice error_unreached_shard(struct slice message) {
+    message = error_cause(message);
+    struct slice rest =
+        error_is(message, ERROR_UNREACHED) ? after_wording(message, ERROR_UNREACHED) : SLICE("");
+    return slice_take_until(&rest, ' ');
 }
 
 enum error_kind error_kind_of(struct slice reply) {

@@ -24,6 +24,8 @@ bool error_is(struct slice message, enum error_code code);
 /* If `message` says that EXEC was refused as a whole, returns the error that caused it; otherwise `message`.
  */
 struct slice error_cause(struct slice message);
+/* The name of the shard that a coordinator could not reach. Empty for any other error. */
+struct slice error_unreached_shard(struct slice message);
 
 /* What an error says about its request. Callers test for several kinds at once. */
 enum error_kind {

@@ -6,7 +6,6 @@
  * client's tracking connections: from then on the key's owner reports every change. */
 #include "proxy/features/transactions/across.h"
 #include "common/base/mem.h"
-#include "common/base/split.h"
 #include "common/commands/across.h"
 #include "common/commands/feature_level.h"
 #include "common/commands/key_search.h"
@@ -358,14 +357,10 @@ static void explain_unknown_command(const struct across *a, struct buf *reply) {
                a->backend->upstream->shard);
 }
 
-/* A coordinator names that shard in the third word of its error (server/coordination/transaction/links.c). */
 static void note_unreached(struct across *a, const struct buf *reply) {
     if (!exec_errors_has(reply, ERROR_CLUSTERDOWN)) return;
-    struct slice rest = error_cause((struct slice){reply->ptr + 1, reply->len - 1});
-    for (int i = 0; i < 2; i++)
-        slice_take_until(&rest, ' ');
     buf_clear(&a->unreached);
-    buf_append_slice(&a->unreached, slice_take_until(&rest, ' '));
+    buf_append_slice(&a->unreached, error_unreached_shard((struct slice){reply->ptr + 1, reply->len - 1}));
 }
 
 static void on_reply(struct request *r) {

@@ -163,6 +163,11 @@ static void errors_are_told_by_their_codes(void **state) {
             fail_msg("%s", cases[i].reply);
     assert_true(error_is(error_cause(SLICE("EXECABORT Transaction discarded because of: OOM x")), ERROR_OOM));
     assert_true(error_is(error_cause(SLICE("OOM x")), ERROR_OOM));
+    struct slice refused =
+        SLICE("EXECABORT Transaction discarded because of: CLUSTERDOWN Shard b cannot be reached: x\r\n");
+    assert_true(slice_eq(error_unreached_shard(refused), SLICE("b")));
+    assert_true(slice_eq(error_unreached_shard(error_cause(refused)), SLICE("b")));
+    assert_true(error_unreached_shard(SLICE("CLUSTERDOWN Hash slot not served\r\n")).len == 0);
 }
 
 int main(void) {
