@@ -209,6 +209,27 @@ def test_clients_wait_for_a_deployment_that_is_down(sandbox):
     local.ctl("check", "--ignore-placement")
 
 
+def test_a_login_waits_for_the_first_list_of_users(sandbox):
+    d, local = start(sandbox)
+    d[0].ctl("user", "set", "shop", "on", ">secret", "~*", "+@all")
+    d.down()
+    local.start()
+    user, stranger, early = (Session(local).connection for _ in range(3))
+    began = time.monotonic()
+    early.send_command("AUTH", "shop", "secret")
+    with pytest.raises(redis.RedisError, match="no server has listed its users yet"):
+        early.read_response()
+    assert 4.9 < time.monotonic() - began < 9.9
+
+    assert local.client().config_set("request-timeout", 60000)
+    user.send_packed_command(user.pack_commands([["AUTH", "shop", "secret"], ["ACL", "WHOAMI"]]))
+    stranger.send_command("AUTH", "shop", "wrong")
+    d.up()
+    assert [user.read_response(), user.read_response()] == [b"OK", b"shop"]
+    with pytest.raises(redis.RedisError, match="invalid username-password pair"):
+        stranger.read_response()
+
+
 def test_options_and_users_follow_the_deployment(sandbox):
     options = {"atomic-multikey": "yes", "wait-for-keys": ["defaults", "shop:*"], "timeout": 900, "threads": 2}
     d, local = start(sandbox, options={"databases": 32}, proxy_options=options)

@@ -1,9 +1,11 @@
 /* A login is attempted at most twice: first against the current user table and, if that fails, again after
- * the table has been refreshed. Only the last attempt replies with an error and is logged. */
+ * the table has been refreshed. Only the last attempt replies with an error and is logged. While no server
+ * of a deployment has listed its users, the refresh is repeated by the rules of an outage. */
 #include "proxy/commands/local/login.h"
 #include "common/base/mem.h"
 #include "common/connection/login.h"
 #include "proxy/clients/deferred.h"
+#include "proxy/ordering/outage.h"
 #include "proxy/users/access.h"
 #include "proxy/users/acl_poller.h"
 
@@ -60,7 +62,7 @@ static bool hello(const struct login *l, struct resp_writer *w) {
 
 struct pending {
     struct acl_poller_wait wait;
-    struct request *whole;
+    struct outage_wait outage;
     struct slice *argv; /* owned, bytes included; wiped before it is freed */
     int argc;
     size_t bytes;
@@ -70,16 +72,28 @@ struct pending {
 static void known(struct acl_poller_wait *wait) {
     struct pending *p = LIST_OWNER(wait, struct pending, wait);
     struct thread *t = wait->call.origin;
-    struct client *c = p->whole->client;
+    struct request *whole = p->outage.whole;
+    if (whole->client && !t->closing && t->conf->sentinels && !access_knows_users(whole->client) &&
+        outage_repeats_for_all(t, &p->outage))
+        return;
+    struct client *c = whole->client;
     if (c) {
         struct login l = {c, p->argv, p->argc, true};
-        (void)p->run(&l, deferred_begin(t, p->whole));
-        deferred_end(t, p->whole);
+        (void)p->run(&l, deferred_begin(t, whole));
+        deferred_end(t, whole);
     }
-    deferred_finish(t, p->whole);
+    deferred_finish(t, whole);
     explicit_bzero(p->argv, p->bytes);
     mem_free(p->argv);
     mem_free_sized(p, sizeof(*p));
+}
+
+static void refresh_again(struct thread *t, struct outage_wait *outage) {
+    struct pending *p = LIST_OWNER(outage, struct pending, outage);
+    if (t->closing)
+        known(&p->wait);
+    else
+        acl_poller_refresh(t->members[CREW_CLIENTS], &p->wait);
 }
 
 static void run_login(struct local_call *call, attempt *run) {
@@ -91,7 +105,8 @@ static void run_login(struct local_call *call, attempt *run) {
         return;
     }
     struct pending *p = mem_zalloc(sizeof(*p));
-    p->whole = deferred_create(c, call->spec);
+    p->outage = outage_wait_of(deferred_create(c, call->spec), refresh_again);
+    if (c->first == p->outage.whole) c->first->flags |= REQUEST_RUNS_ALONE; /* its wait needs no detour */
     p->argv = slices_copy(call->argv, call->argc);
     p->argc = call->argc;
     p->bytes = (size_t)call->argc * sizeof(*p->argv);
