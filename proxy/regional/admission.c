@@ -6,10 +6,12 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "proxy/clients/monitor.h"
+#include "proxy/core/retry.h"
 #include "proxy/features/transactions/transaction.h"
 #include "proxy/ordering/fresh_reads.h"
 #include "proxy/regional/regional_int.h"
 #include "proxy/users/access.h"
+#include <sys/param.h>
 
 #define ALL_KEYS (-1) /* as a database */
 
@@ -36,6 +38,7 @@ struct admission {
     size_t name_count;
     bool concerns_all, writes;
     int64_t silent_us; /* the longest silence of a shard that it waits for */
+    int64_t slow_us;   /* the latest time at which such a shard was failing over or restarting */
 };
 
 /* --- a client's state --- */
@@ -128,6 +131,8 @@ static int64_t silent_us(const struct admission *a, uint16_t shard) {
 static void await_key(struct admission *a, struct regional_key *key, uint16_t shard) {
     regional_want_key(a->regional->table, key, REGIONAL_URGENT);
     if (silent_us(a, shard) > a->silent_us) a->silent_us = silent_us(a, shard);
+    if (shard != TOPOLOGY_NONE)
+        a->slow_us = upstream_wait_start_us(servers_upstream(a->client->servers, shard), a->slow_us);
 }
 
 /* --- answering here --- */
@@ -242,6 +247,7 @@ static bool awaits_changes(struct admission *a) {
     uint64_t tick = c->regional->since.tick ? c->regional->since.tick : table->tick;
     bool waits = a->concerns_all && regional_oldest_change(table, NULL).tick <= tick;
     table->hurries_all |= waits;
+    if (waits) a->slow_us = servers_wait_start_us(c->servers, a->slow_us);
     for (size_t i = 0; i < a->name_count; i++) {
         struct regional_key *key = regional_find(table, c->db, a->names[i]);
         if (key == NULL || regional_oldest_change(table, key).tick > tick) continue;
@@ -264,19 +270,21 @@ static void pass(const struct admission *a) {
 
 /* --- waiting --- */
 
-/* Under the lock, so that no batch ends unnoticed. False: it has waited for too long. */
+/* Called under the lock, so that no batch ends unnoticed. Returns false if the command has waited for too
+ * long. A failover or restart extends the wait, but not for a client that has left and may have retried
+ * elsewhere. */
 static bool begin_wait(const struct admission *a) {
     struct regional *r = a->regional;
     struct client *c = a->client;
     struct thread *t = c->thread;
-    int64_t timeout_us = (int64_t)t->conf->request_timeout_ms * 1000;
     if (c->regional->since.tick == 0) {
         c->regional->since = regional_moment(r->table, t);
         list_append(&r->waiting, &c->regional->waiting);
         io_timer_set(t->io, &r->look_ahead, io_now_us(t->io));
         t->stats.regional_waits++;
     }
-    if (a->silent_us > timeout_us || io_now_us(t->io) - c->regional->since.at_us > timeout_us) return false;
+    int64_t since_us = MIN(c->regional->since.at_us, io_now_us(t->io) - a->silent_us);
+    if (retry_is_over(t, since_us) && (retry_is_over(t, a->slow_us) || client_has_left(c))) return false;
     r->table->waiting_threads |= UINT64_C(1) << t->index;
     c->wait = WAIT_REGIONAL;
     return true;
