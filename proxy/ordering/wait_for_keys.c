@@ -6,7 +6,6 @@
 #include "common/commands/keys.h"
 #include "proxy/clients/walk.h"
 #include "proxy/ordering/script_traits.h"
-#include "proxy/ordering/scripts.h"
 
 struct survey {
     const struct client *client;
@@ -74,7 +73,8 @@ static unsigned use_of(const struct client *c, const struct command_words *comma
     unsigned traits = 0;
     if (spec->id == CMD_EVAL || spec->id == CMD_EVAL_RO)
         traits = script_traits_of_text(c->clients, command->argv[1]);
-    else if (scripts_applies(spec) && command->argv[1].len == SHA1_HEX_CHARS)
+    else if ((spec->id == CMD_EVALSHA || spec->id == CMD_EVALSHA_RO) &&
+             command->argv[1].len == SHA1_HEX_CHARS)
         traits = script_traits_of_digest(c->clients, command->argv[1].ptr, place);
     return QUEUE_RUNS_SCRIPT | (traits & SCRIPT_IS_ANALYSED ? 0 : QUEUE_MAY_TAKE) |
            (traits & SCRIPT_ADDS_TO_LIST ? QUEUE_ADDS : 0) |
