@@ -493,7 +493,7 @@ void client_check_flow(struct client *c, int64_t quiet_us) {
     c->outage.bystander_shards = 0;
 }
 
-/* Each attempt renews the time of a request. */
+/* Each attempt renews request.sent_us, so the start of an outage takes precedence. */
 static int64_t waits_since_us(const struct client *c) {
     return c->outage.since_us ? c->outage.since_us : c->first->sent_us;
 }
@@ -588,7 +588,7 @@ static void check_unread(struct client *c, int64_t now_us) {
     client_close(c, false);
 }
 
-/* The client's commands wait, and so does a send to it. */
+/* For a client whose commands wait while a send to it makes no progress. */
 static void check_stall(struct client *c, int64_t stalled_us) {
     if (!never_logged_in(c)) {
         if (stalled_us <= STALLED_US) return;

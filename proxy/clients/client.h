@@ -184,7 +184,7 @@ enum queue_use {
     QUEUE_MAY_TAKE = 8, /* the script's text is unknown */
 };
 
-/* ordering/outage.h and ordering/wait_for_keys.h */
+/* A client's state for ordering/outage.h and ordering/wait_for_keys.h. */
 struct client_outage {
     int64_t since_us;          /* when a request first met a failure; 0: none has */
     int64_t noted_us;          /* when the client was last found to be held up */
@@ -292,7 +292,7 @@ void client_reply_error(struct client *c, const char *text);
 
 /* Writes an out-of-band message. It is placed between two replies, never inside one. */
 void client_push(struct client *c, const char *bytes, size_t len);
-/* The same behind the reply to its first request, which must exist. */
+/* Like client_push, but behind the reply to the client's first request, which must exist. */
 void client_push_after_reply(struct client *c, const char *bytes, size_t len);
 /* Called once a second. Closes the client if it has timed out or exceeds its output buffer limit. */
 void client_tend(struct client *c, int64_t now_us);

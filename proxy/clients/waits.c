@@ -20,7 +20,7 @@ static bool is_waiting(const struct request *r) {
     return !(r->flags & REQUEST_ANSWERED) && !(r->spec && r->spec->route == ROUTE_LOCAL);
 }
 
-/* A bit for each reason. */
+/* Returns one bit for each reason for which the client waits. */
 static unsigned reasons_of(const struct client *c) {
     unsigned reasons = c->wait ? 1u << OF_INPUT(c->wait) : 0;
     for (const struct request *r = c->first; r; r = r->next)

@@ -68,7 +68,7 @@
 #include <stdio.h>
 
 #define QUEUED_KEYS_MAX 64 /* more parts would cost more than a round trip */
-#define FEW_KEYS        64 /* whose places fit on the stack */
+#define FEW_KEYS        64 /* the places of so many keys fit on the stack */
 
 struct way {
     struct client *client;
@@ -80,7 +80,7 @@ struct way {
     struct footprint footprint; /* set by describe */
     bool awaits_writes;         /* set by keeps_order */
     bool is_plain;              /* it needs no footprint: see continues_plainly */
-    unsigned located;           /* of a command that may be split: so many keys have their places here */
+    unsigned located;           /* valid entries of key_places, for a command that may be split */
     uint32_t key_places[FEW_KEYS];
 };
 
@@ -688,8 +688,8 @@ static bool may_be_queued(const struct way *way) {
     return !c->fresh && !c->clients->regional_is_on && !c->large_arg;
 }
 
-/* Sets awaits_writes if a request in the signal queue precedes. False: the command has to wait, because its
- * slots are unknown, may part, or are too many. */
+/* Sets awaits_writes if the command must stay behind a request in the signal queue. Returns false if it has
+ * to wait in the input, because its slots are unknown, may move to different shards, or are too many. */
 static bool joins_signal_queue(struct way *way) {
     const struct client *c = way->client;
     const struct footprint *f = &way->footprint;

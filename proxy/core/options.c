@@ -205,8 +205,8 @@ static void note_triples(struct proxy_options *o) {
     }
 }
 
-/* Scripts and pops ask this, and the default patterns take thousands of instructions. Most names have none of
- * their triples. */
+/* Scripts and the commands of queues call this, and matching the default patterns takes thousands of
+ * instructions. So wait_for_triples rules out most names first. */
 bool proxy_settings_await(const struct proxy_options *o, struct slice name) {
     bool may_match = name.len < 3;
     for (size_t i = 0; i + 3 <= name.len && !may_match; i++)

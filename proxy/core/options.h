@@ -45,7 +45,8 @@ struct proxy_options {
     uint64_t hot_key_cache_size; /* of all threads together */
     int hot_key_max_age_ms, hot_key_min_reads;
     char *wait_for_keys; /* patterns, separated by spaces; NULL: none */
-    /* In settings: the bit of the three characters with which each of these begins, behind its stars. */
+    /* Only in settings: for each pattern, a bit for the hash of its first three characters after any
+     * stars. */
     uint64_t wait_for_triples[64];
     char *regional_keys; /* patterns, separated by spaces; NULL: none */
     int regional_interval_ms, regional_max_age_ms;

@@ -57,7 +57,7 @@ enum request_state {
     REQUEST_STATES,
 };
 
-/* A request that is lost so often may be what ends its connections, or its servers. */
+/* A request whose reply is lost this often may itself break its connections, or crash its servers. */
 #define REQUEST_LOSSES_MAX 4
 
 /* What a request keeps once its reply was lost (ordering/recovery.h). */

@@ -148,7 +148,8 @@ void crew_end(struct crew *crew);
 /* Sends the call through `count` threads, starting at `first`. `to`, `visit` and `done` must be set.
  * `done` may run before this returns. */
 void crew_start(struct thread *t, struct crew_call *call, unsigned first, unsigned count);
-/* The same for all threads, and for one. Without `done`, the call is freed, and must begin its allocation. */
+/* Like crew_start, for all threads and for one. If `done` is NULL, the call is freed afterwards, so it must
+ * be at the start of its allocation. */
 void crew_visit_all(struct thread *t, struct crew_call *call, enum crew_member to, crew_visitor *visit,
                     void (*done)(struct crew_call *call));
 void crew_visit(struct thread *t, unsigned thread, struct crew_call *call, enum crew_member to,

@@ -60,7 +60,8 @@ static enum outage_verdict extend(struct request *whole) {
     return OUTAGE_EXTENDS;
 }
 
-/* The holder of an idle lock probably waits for this shard. It is a lost one only if all others are well. */
+/* The shard for which the holder of an idle lock probably waits. A lost shard is chosen only if all others
+ * are available or lost too. */
 static const struct upstream *suspect(struct servers *s) {
     TOPOLOGY_FOR(shard, s->map) {
         const struct upstream *u = servers_upstream(s, shard);

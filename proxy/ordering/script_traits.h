@@ -10,7 +10,7 @@ enum script_trait {
     SCRIPT_IS_ANALYSED = 2,
     SCRIPT_KEEPS_TO_KEYS = 4,
     SCRIPT_NAMES_NO_PUBLISH = 8,
-    SCRIPT_ADDS_TO_LIST = 16, /* it names a command that does */
+    SCRIPT_ADDS_TO_LIST = 16, /* its text names a command that adds to a list */
     SCRIPT_TAKES_FROM_LIST = 32,
 };
 

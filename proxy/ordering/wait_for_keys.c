@@ -1,5 +1,5 @@
 /* Only a client that is held up is searched for bystanders. A shard may turn out to be silent later, so the
- * client notes the shards of its possible ones. */
+ * client notes the shards of its possible bystanders. */
 #include "proxy/ordering/wait_for_keys.h"
 #include "commands/command_ids.h"
 #include "common/base/sha1.h"
@@ -50,8 +50,8 @@ bool wait_for_keys_in(const struct client *c, struct slice text) {
 
 /* --- producers and workers --- */
 
-/* The place of the command's first key if that is awaited, or else -1. The other keys are not matched,
- * because most such commands are no queue's, and each pays for it. */
+/* The place of the command's first key if that matches wait-for-keys, or else -1. The other keys are not
+ * matched, because that would also slow down the many commands that belong to no queue. */
 static int64_t place_of_queue(const struct client *c, const struct command_words *command) {
     struct key_refs keys;
     key_refs_init(&keys);
@@ -136,6 +136,6 @@ bool wait_for_keys_has_bystander(struct client *c) {
     if (has_input && !knows_bystander(c))
         c->outage.surveyed_bytes = walk_input(c, c->outage.surveyed_bytes, note_waiting_command);
     if (c->flags & CLIENT_IS_SHARED && knows_bystander(c)) return true;
-    if (has_input) client_read_ahead(c); /* one may be behind large commands */
+    if (has_input) client_read_ahead(c); /* a bystander may be behind large commands */
     return false;
 }

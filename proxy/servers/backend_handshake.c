@@ -192,7 +192,7 @@ static void decide_on_names(struct backend *b) {
     b->names_requests = b->sender && u->identity.keeps_receipts && !u->identity.numbers_requests;
 }
 
-/* It comes before a request, not behind the last one, which may block. */
+/* The confirmation is sent before a request, not behind the last one, which may block. */
 static void confirm_replies(struct backend *b, void (*done)(struct request *r)) {
     struct thread *t = b->upstream->thread;
     uint64_t first = b->first ? b->first->number : b->requests + 1;

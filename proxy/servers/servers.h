@@ -38,8 +38,7 @@ struct servers {
     struct upstream **unmapped;
     unsigned unmapped_count;
     struct link listeners;
-    uint64_t lossy_shards; /* for them: upstream.bit of the shards that the new map's failovers may have set
-                              back */
+    uint64_t lossy_shards;      /* for listeners: upstream.bit of the shards whose failover may lose writes */
     struct link tracking_conns; /* all sets of tracking connections */
     struct map tracking_conns_by_number;
     uint64_t last_conns_id;        /* the id of the newest set */

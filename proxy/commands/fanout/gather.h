@@ -68,14 +68,14 @@ void gather_wait(struct client *c, const struct command_spec *spec, struct slice
 void gather_copies(struct client *c, const struct command_spec *spec, const struct slice *words, int count,
                    uint32_t place);
 
-/* To one shard, for a request of a client that is there, deferred already. */
+/* Sends `words` to one shard, for a deferred request whose client is still connected. */
 void gather_one_more(struct request *whole, uint16_t shard, const struct slice *words, int count,
                      gather_finisher *finished, void *owner);
 /* To the owner of a place. It follows redirects in order, and waits for a failover. */
 void gather_place_more(struct request *whole, uint32_t place, const struct slice *words, int count,
                        gather_finisher *finished, void *owner);
 void gather_all_more(struct request *whole, struct slice text, gather_finisher *finished, void *owner);
-/* The same for `words`, which count as the command `spec`. */
+/* Like gather_all_more for `words`, which count as the command `spec`. */
 void gather_all_as(struct request *whole, const struct command_spec *spec, const struct slice *words,
                    int count, gather_finisher *finished, void *owner);
 

@@ -23,7 +23,8 @@ void merge_replies(const struct merge *m, struct buf *out);
 /* Combines the shards' replies to DEBUG DIGEST into one digest. */
 void merge_digests(const struct merge *m, struct buf *out);
 bool merge_is_error(const struct buf *reply);
-/* Whether it says that the server is down, loading or no longer the primary, or that the reply was lost. */
+/* Whether an error says that the server is down, loading or no longer the primary, or that its reply was
+ * lost. */
 bool merge_is_outage(const struct buf *reply);
 bool merge_may_have_run(const struct buf *error); /* or may still run */
 

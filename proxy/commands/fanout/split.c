@@ -230,7 +230,7 @@ void gather_split(struct client *c, const struct command_spec *spec, const struc
                   const struct footprint *queued) {
     uint64_t few[FEW_KEYS], *order = keys.count <= FEW_KEYS ? few : mem_alloc(keys.count * sizeof(*order));
     struct split s = {c, argv, argc, keys, places, order, .queued = queued};
-    s.by_shard = !queued && suits_shards(c, spec, keys.count); /* slots may part while it waits */
+    s.by_shard = !queued && suits_shards(c, spec, keys.count); /* a queued request's slots may move */
     unsigned part_count = order_keys(&s);
     if (part_count == 0) {
         s.by_shard = false;

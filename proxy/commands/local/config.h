@@ -29,8 +29,8 @@ struct config_context {
 /* Loads the configuration again, by the first thread: options that can be set are, and all threads get the
  * map. An error leaves everything as it was; the log says why. */
 void config_reload(struct commands *c);
-/* The same through other file operations. A fixed option changes too if it `is_unused`, which may be NULL.
- * Returns false if another fixed option differs. */
+/* Like config_reload, but reads through `files`. A fixed option changes too if `is_unused`, which may be
+ * NULL, returns true for it. Returns false if another fixed option differs. */
 bool config_reload_from(struct commands *c, const struct conf_files *files,
                         bool (*is_unused)(const struct commands *c, const char *name));
 /* Now and then: certificates that were renewed go to all threads. A process that was replaced takes no CONFIG

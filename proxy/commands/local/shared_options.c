@@ -82,7 +82,8 @@ void shared_options_follow(struct servers *s, const struct record *r) {
         struct conf_error err;
         bool absent;
         keep_valid_lines(buf_slice(&lines), config_ctx->log, &text);
-        /* The start has loaded the file. Later, a successor may have written it first. */
+        /* The process has loaded the file at its start. Later, equal text proves nothing, because a successor
+         * may have written it. */
         bool is_loaded = config_ctx->shared_checksum == 0 &&
                          conf_file_read(config_ctx->files, path, &stored, &absent, &err) &&
                          strcmp(buf_cstr(&stored), buf_cstr(&text)) == 0;

@@ -4,8 +4,8 @@
 
 #include "proxy/commands/stats/metrics.h"
 
-/* Both name the key prefixes that cross shards most, which are the candidates for a pin, only with
- * `names_keys`. */
+/* With `names_keys`, these functions also name the key prefixes that cross shards most, which are the
+ * candidates for a pin. */
 void figures_write_info(const char *section, const struct metrics_totals *t, bool names_keys,
                         struct buf *out);
 void figures_write_metrics(const struct metrics_totals *t, bool names_keys, struct buf *out);

@@ -158,7 +158,7 @@ static const struct section {
     const char *name, *title;
     bool usual; /* part of INFO without names */
     void (*write)(const struct page *p, struct buf *out);
-    /* Or one of these; neither: it is all the servers', or in figures.c. */
+    /* The alternative to `write`. A section with neither comes from the servers, or from figures.c. */
     void (*of_process)(const struct thread *thread, const struct metrics_totals *t, struct buf *out);
     enum source source;
 } sections[] = {{"server", "Server", true, NULL, process_info_server, FROM_THREAD},

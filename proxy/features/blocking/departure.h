@@ -23,7 +23,7 @@ void departure_check(struct client *c, struct slice reply);
 /* Call before a blocking command is answered. If a stopping proxy has ended its wait (drain.h), the client
  * only sees its connection close, as with Redis, and the commands behind it do not run. */
 void departure_hide_unblock(struct request *r);
-/* Both of these, for traffic.unblocks. */
+/* Calls departure_hide_unblock and departure_check, for traffic.unblocks. */
 void departure_on_reply(struct request *r);
 /* Called when the client closes. */
 void departure_cancel(struct client *c);

@@ -119,7 +119,7 @@ static void flush(struct wait_queues *q) {
 #define STAKES_FOR(s, t) for (struct stake *s = (t)->stakes; s < (t)->stakes + (t)->command.key_count; s++)
 
 struct shards {
-    uint64_t bits; /* of those that a try needs */
+    uint64_t bits; /* upstream.bit of the shards that a try needs */
     bool is_any_down, prevents_try;
 };
 

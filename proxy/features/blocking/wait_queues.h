@@ -20,7 +20,7 @@ struct ticket;
 enum wait_event {
     WAIT_BLOCKS,   /* nothing that was there when it entered is left for it; not sent after a WAIT_TRY */
     WAIT_TRY,      /* it must try, and then leave or report that it has found nothing */
-    WAIT_STALLS,   /* the same with all its keys, because one of their shards does not serve it */
+    WAIT_STALLS,   /* like WAIT_TRY with all keys, because one of their shards does not serve the ticket */
     WAIT_GATHERED, /* all its keys are on one shard; repeated each second while it sleeps */
 };
 

@@ -18,10 +18,10 @@
 #include "proxy/servers/backend.h"
 #include "proxy/servers/servers.h"
 
-/* How far this thread has heard a shard's messages. */
+/* How far this thread has received a shard's messages. */
 struct shard_position {
-    uint64_t number;         /* it has all below this one; 0: the shard's primary does not number them */
-    uint64_t first_dropped;  /* but for these, of transactions that had not ended; 0: none */
+    uint64_t number;         /* all earlier messages have come; 0: the primary does not number them */
+    uint64_t first_dropped;  /* the first message dropped with an unfinished transaction; 0: none */
     uint64_t term_start;     /* of the latest primary that has resumed */
     int64_t silent_since_us; /* since when its primary may be cut off; 0: it is not */
     bool is_interrupted;     /* the primary's downlink was lost, and no primary has resumed since */
@@ -38,7 +38,7 @@ struct downlink {
     uint64_t told_position;
     struct message_number next; /* of the next message */
     uint64_t confirmed_move;
-    bool continues_position; /* there was one when it got its subscriptions */
+    bool continues_position; /* the shard had a position when the downlink got its subscriptions */
     bool marks_bundles;
     bool is_primary;     /* as its server last said */
     bool has_declined;   /* its server has no ordered downlinks */

@@ -43,8 +43,8 @@
 #define STALL_MAX_US 2000000 /* how long that clock waits for a downlink */
 #define COUNTS_BYTES 32768   /* at which an argument of VERB_SUBSCRIBERS is full */
 #define REPLICAS_US  100000  /* between attempts to open the downlinks of replicas */
-/* A replica's offset grows so often only if its primary lives. Once may be what the primary had sent before.
- */
+/* A replica's offset grows this often only if its primary lives. A single advance may come from data that the
+ * primary had sent before it failed. */
 #define LIVING_ADVANCES 2
 
 static void map_changed(struct map_listener *l, const struct topology *old, const struct topology *now);
@@ -145,8 +145,8 @@ static void report_gap(void *owner, const char *shard) {
     disconnect_from_shard(owner, shard, false);
 }
 
-/* The same where a failure of the shard looks like a gap too. A job worker can lose a job when it reconnects,
- * so the patterns of wait-for-keys stay. */
+/* Like report_gap, for a gap that may only be a failure of the shard. A job worker can lose a job when it
+ * reconnects, so the subscribers of patterns that match wait-for-keys stay connected. */
 static void suspect_gap(struct subscriptions *s, const char *shard) {
     disconnect_from_shard(s, shard, true);
 }
@@ -734,7 +734,7 @@ static struct channel *subscription_of(struct subscriptions *s, struct slice pus
     if (!resp_token_next(&at, end, &name)) return NULL;
     if (kind == KIND_PATTERN && !resp_token_next(&at, end, &published)) return NULL;
     if (kind == KIND_PATTERN && slice_eq(published.text, SLICE(HELLO_CHANNEL)))
-        return NULL; /* the sentinels' */
+        return NULL; /* a message between sentinels */
     *channel = kind == KIND_PATTERN ? published.text : name.text;
     return map_get(&s->channels, key_of(s, kind, name.text));
 }

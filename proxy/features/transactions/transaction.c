@@ -583,7 +583,7 @@ static bool may_repeat(struct transaction *t, const struct request *exec) {
     }
     if (!request_has_error(exec, ERROR_MAY_HAVE_RUN) || t->writes || t->has_scripts || t->tries > 1)
         return false;
-    /* It is judged now, so that a server that is only slow is not called down. */
+    /* The transaction is judged now, so that its error does not report a slow server as down. */
     if (t->whole->client == NULL || t->whole->next || judge(t) == OUTAGE_FAILS) return false;
     detour_begin(t->whole);
     return true;

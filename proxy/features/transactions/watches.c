@@ -208,7 +208,7 @@ static void on_pause_over(struct thread *t, struct outage_wait *wait) {
     finish(s);
 }
 
-/* The rule of an outage sees one WATCH for each key, and the primary that is worst off. */
+/* Gives outage_repeats one WATCH for each key, and an unavailable primary: a lost one if there is any. */
 static bool repeats(struct sending *s, struct client *c) {
     const struct upstream *worst = NULL;
     struct buf text = {0};

@@ -16,7 +16,8 @@ static void add_host_name(struct buf *out) {
         buf_append_char(out, *at > ' ' && *at <= '~' && *at != ',' ? *at : '?');
 }
 
-/* It is the same for a process and its successor, and differs between two proxies of a machine. */
+/* A checksum that is the same for a process and its successor, and differs between two proxies of a
+ * machine. */
 static uint32_t place_of(const struct thread *t) {
     const char *file = t->crew->config_file;
     uint64_t sum = file ? crc64(0, file, strlen(file)) : 0;

@@ -129,7 +129,7 @@ static bool put_address(struct slice ip, struct slice port, char out[TOPOLOGY_TE
     return true;
 }
 
-/* An error has no such field: the sentinel does not know the group. */
+/* A sentinel that does not know the group replies with an error, which leaves has_epoch false. */
 static void on_epoch(struct request *r) {
     struct query *q = r->owner;
     struct slice epoch = resp_field(buf_slice(&r->reply), "config-epoch").text;
