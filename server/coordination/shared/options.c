@@ -30,6 +30,7 @@ static const char *const of_process[] = {
     "json-auto-create-deep-paths",
     "json-legacy-rdb-depth-limit",
     "off-cpu-tracking",
+    "proxy-timeout",
     "rdb-reader",
     "stream-stats",
 };
