@@ -521,7 +521,6 @@ bench-programs: $(BENCH_PROGRAMS)
 .PHONY: help-bench
 help-bench: ## list the benchmarks; make bench runs the main ones
 	@$(call list_targets,18) tests/bench/bench.mk
-	@echo 'ARGS="..." passes options to the script; see tests/bench/README.md.'
 
 # --- care ----------------------------------------------------------------------------------------------------------
 

@@ -6,7 +6,7 @@
 #   BENCH_HELPERS  further targets to build            BENCH_SCRIPT   another script
 #   BENCH_THEN     what follows a run without ARGS
 
-bench: ## all performance targets, for the manual, or only PARTS; with ARGS, tests/bench/run
+bench: ## all figures of the manual, or only PARTS. tests/bench/README.md explains ARGS
 bench-applications: ## five job queues and a session store, beside Redis 8.8
 bench-commands: ## every command in each encoding, beside Redis 8.8 and Valkey 9.1
 bench-dashboards: ## long queries and exports in a full cache, through a failover
@@ -15,7 +15,6 @@ bench-encrypted: ## what TLS costs, beside Redis with the same certificates
 bench-failover: ## how long a group is without a primary that dies
 bench-files: ## bytes written, disk space and starts of a session store, beside Redis 8.8
 bench-floor: ## CPU above ok_server's, beside both peers, and the cost of hash slots
-bench-forms: ## one server and failover, at ordinary and full load (BASELINE=another build); needs root
 bench-libraries: ## the memory of what real libraries write, beside both peers
 bench-limits: ## what a rate limit costs, beside INCR and the peers' scripts
 bench-many-proxies: ## what 200 proxies cost at rest, in messages and in a failover, beside three
@@ -32,12 +31,12 @@ bench-sites: ## regional counters and writes at home, with sites 200 ms apart; n
 bench-watching: ## what sentinels spend on a thousand groups
 bench-workloads: ## a session store, a leaderboard and a cache, beside both peers
 
-bench bench-applications bench-forms bench-libraries: BENCH_LISTS := applications
+bench bench-applications bench-libraries: BENCH_LISTS := applications
 bench-disk bench-search: BENCH_LISTS = $@
 
 bench bench-commands bench-floor bench-limits bench-migration bench-mixes bench-persistence bench-replication \
     bench-libraries bench-search bench-workloads: BENCH_PEERS := redis8 valkey
-bench-applications bench-files bench-forms bench-queues: BENCH_PEERS := redis8
+bench-applications bench-files bench-queues: BENCH_PEERS := redis8
 bench-disk: BENCH_PEERS := kvrocks
 
 bench: BENCH_HELPERS := bench-programs
