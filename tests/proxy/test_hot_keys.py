@@ -146,8 +146,8 @@ def test_reads_that_do_not_pay_are_not_cached(sandbox, server):
     for name, make in WASTEFUL.items():
         c = sandbox.proxy("--shard", "one", server.address, "0-16383", "--threads", 1, "--hot-key-cache-size", "1mb", *EAGER).connect()
         commands, started_s = [command for i in range(1500) for command in make(i)], time.monotonic()
-        extra = commands_sent(server, c, commands) - len(commands)
-        assert extra <= 64 + 20 + 12 * (time.monotonic() - started_s) and figure(c, "declined") > 0, name
+        extra = commands_sent(server, c, commands) - len(commands) - calls(server, "client|capa")  # the verbs of a handshake
+        assert extra <= 64 + 18 + 12 * (time.monotonic() - started_s) and figure(c, "declined") > 0, name
 
 
 def test_a_popular_field_is_cached_among_fields_that_are_read_once(server, proxy):
