@@ -6,7 +6,7 @@
 #   BENCH_HELPERS  further targets to build            BENCH_SCRIPT   another script
 #   BENCH_THEN     what follows a run without ARGS
 
-bench: ## all figures of the manual, or only PARTS. tests/bench/README.md explains ARGS
+bench: ## all figures of the manual, or only PARTS; for ARGS, see tests/bench
 bench-applications: ## five job queues and a session store, beside Redis 8.8
 bench-commands: ## every command in each encoding, beside Redis 8.8 and Valkey 9.1
 bench-dashboards: ## long queries and exports in a full cache, through a failover
