@@ -147,6 +147,13 @@ static pid_t who_serves(pid_t known) {
     return known;
 }
 
+bool handover_has_crashed(pid_t *successor) {
+    siginfo_t end = {0};
+    *successor = who_serves(*successor);
+    if (waitid(P_PID, (id_t)*successor, &end, WEXITED | WNOHANG | WNOWAIT) != 0) return false;
+    return end.si_pid && (end.si_code != CLD_EXITED || end.si_status != 0);
+}
+
 /* Orphans of the container come to process 1, too. */
 int handover_stay(pid_t successor, struct logger *log) {
     static const int signals[] = {SIGTERM, SIGINT, SIGHUP, SIGUSR2, SIGQUIT, SIGCHLD};

@@ -42,6 +42,10 @@ pid_t handover_start(struct io *io, struct logger *log, const char *program, cha
 /* The new process has ended, instead of taking over. The log says how. */
 bool handover_failed(struct logger *log, pid_t child);
 
+/* Whether the process that has taken over has crashed since. It is left for its next parent to collect. In
+ * process 1, *successor first becomes the process that served last. */
+bool handover_has_crashed(pid_t *successor);
+
 /* Process 1, after its last client: returns the exit code of the process that served last. */
 int handover_stay(pid_t successor, struct logger *log);
 

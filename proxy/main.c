@@ -125,11 +125,19 @@ static void on_restart(void *owner, int signo) {
         log_warning(&p->log, "Received SIGUSR2 while starting or being replaced: nothing is done");
 }
 
+/* Systemd and a container engine notice the crash of a successor only when its parent has ended. */
 static void on_child(void *owner, int signo) {
     struct proxy *p = owner;
-    if (p->successor == 0 || is_retiring(p) || !handover_failed(&p->log, p->successor)) return;
-    p->successor = 0;
-    lend_map_file(p, false);
+    if (p->successor == 0) return;
+    bool is_supervised = supervisor_of(p)->found == SUPERVISOR_SYSTEMD || getpid() == 1;
+    if (!is_retiring(p) && handover_failed(&p->log, p->successor)) {
+        p->successor = 0;
+        lend_map_file(p, false);
+    } else if (is_retiring(p) && is_supervised && handover_has_crashed(&p->successor)) {
+        log_warning(&p->log, "Process %d has crashed. Shutting down, so that the proxy is started again",
+                    (int)p->successor);
+        for_all(p, service_stop);
+    }
 }
 
 /* A replaced process serves its last clients, but a halt reaches only the one that listens. */

@@ -403,3 +403,32 @@ def test_systemd_is_told_who_serves(world):
         finally:
             os.kill(fresh, signal.SIGTERM)
         hears("STOPPING=1")
+
+
+@pytest.mark.parametrize("supervisor", ["systemd", "container"])
+def test_a_former_process_does_not_hide_the_crash_of_its_successor(world, supervisor):
+    inside = ["unshare", "--pid", "--fork", "--kill-child"]
+    if supervisor == "container" and subprocess.run([*inside, "true"], stderr=subprocess.DEVNULL, check=False).returncode:
+        pytest.skip("there are no namespaces of process ids")
+
+    def children(pid):
+        with open("/proc/%d/task/%d/children" % (pid, pid)) as f:
+            return [int(word) for word in f.read().split()]
+
+    with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
+        port = free_ports(1)[0]
+        prefix = inside if supervisor == "container" else ["env", "NOTIFY_SOCKET=" + os.path.join(folder, "notify")]
+        proxy = Process("service", [*prefix, *world.proxy.command, "--port", str(port)], port, folder)
+        try:
+            wait_until_ready(proxy)
+            former = children(proxy.process.pid)[0] if supervisor == "container" else proxy.process.pid
+            with socket.create_connection(("127.0.0.1", port)) as client:
+                client.sendall(b"PING\r\n")
+                equal(client.recv(100), b"+PONG\r\n")
+                os.kill(former, signal.SIGUSR2)
+                wait_until(lambda: "no more clients are accepted" in proxy.said(), "the successor has taken over")
+                os.kill(children(former)[0], signal.SIGKILL)
+                equal(proxy.process.wait(PATIENCE_S), 128 + signal.SIGKILL if supervisor == "container" else 0)
+        finally:
+            proxy.process.kill()
+            proxy.process.wait()
