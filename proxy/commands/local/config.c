@@ -338,7 +338,8 @@ static void merge_descriptions(const struct job *job, struct buf *out) {
     for (unsigned i = 0; i < 3; i++) {
         for (struct slice map = {0}; resp_next_element(buf_slice(parts[i]), &map);) {
             struct slice name = {0};
-            if (!resp_next_element(map, &name) || !resp_next_element(map, &name)) break;
+            if (!resp_next_element(map, &name)) break; /* the first field's own name */
+            if (!resp_next_element(map, &name)) break;
             struct description one = {resp_first_token(name).text, map};
             if (parts[i] != &job->shards || !proxy_option_known(one.name))
                 buf_append(&all, &one, sizeof(one));
