@@ -12,13 +12,14 @@ import redis.cluster
 from failover.test_once_across import hold, wait_until_all_count
 from known.problem import expect, problem
 from known.setups import ONE, TWO, has_input, reply, second_proxy, send, send_until_answered_or_held, start
-from lib import TIMEOUT_S, javascript, wait_until
+from lib import TIMEOUT_S, Deployment, javascript, wait_until
 from lib.datasets import wait_for_output
 from lib.imports import type_line
 from lib.moves import slot_of, start_move, wait_for_plan
+from lib.network import ADDRESS, run
 from lib.repair import wait_until_caught_up
 from lib.resp import read_or_error, replies
-from lib.scaling import stored_keys
+from lib.scaling import CLUSTER_MODE, stored_keys
 from lib.transactions import multi, send_multi, wait_until_settled
 from proxy.test_signals import abandon, stalled
 
@@ -176,6 +177,41 @@ def test_a_write_on_a_broken_connection_does_not_undo_a_later_one(sandbox):
     wait_until(lambda: replies(client, [("SET", "key", "second value")]) == [b"OK"], "the proxy has a new connection")
     link.deliver()
     expect(client.run("GET", "key"), right=b"second value", known=b"first value")
+
+
+def lost_read_before_a_write(sandbox, network, written):
+    """The primary's machine sends nothing to the proxy for a moment, and then crashes. Returns the reply to a read of SESSION, which
+    the primary had sent before its client wrote another key."""
+    machines, hub = network.add_machines(3), ADDRESS % 254
+    run("ip", "route", "add", machines[0].address, "dev", "hub", "rto_min", "60s")  # the proxy keeps sending without acknowledgements
+    deployment = Deployment(sandbox, {"one": 3}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE, machines=machines)
+    deployment.start(replicate=False).set_acks(1, "one")
+    primary, client = deployment.primary("one"), deployment.proxy.connect()
+    client.run("SET", SESSION, "value")
+    with primary.machine.entered():
+        observer = primary.connect()
+    observer.run("CONFIG", "RESETSTAT")
+    primary.machine.ip("route", "add", "blackhole", hub)
+    client.send("GET", SESSION)
+    wait_until(lambda: b"cmdstat_get:" in observer.run("INFO", "commandstats"), "the primary has answered the read")
+    client.send("INCR", written)
+    wait_until(lambda: observer.run("GET", written) == b"1", "the write has run")
+    assert observer.run("SET", "barrier", 1) == b"OK"  # so a replica has that write too
+    primary.machine.power_off()
+    deployment.sentinel().execute_command("SENTINEL", "SET", "one", "down-after-milliseconds", 1000)
+    seen = read_or_error(client)
+    assert client.read() == 1 and client.run("GET", written) == b"1"
+    return "did not reply" if "did not reply" in str(seen) else seen
+
+
+def test_a_lost_read_is_repeated_after_a_write_to_another_slot(sandbox, network):
+    """The control of the next test."""
+    assert lost_read_before_a_write(sandbox, network, TWO + "count") == b"value"
+
+
+@problem("If a reply is lost in a crash")
+def test_a_lost_read_is_repeated_after_a_write_to_another_key_of_its_slot(sandbox, network):
+    expect(lost_read_before_a_write(sandbox, network, ONE + "count"), right=b"value", known="did not reply")
 
 
 # --- clients without the proxy ---
