@@ -10,9 +10,11 @@ import socket
 import subprocess
 import sys
 import threading
+import time
 
 import pytest
 import redis
+import yaml
 
 from lib import TIMEOUT_S, javascript, page_blocks, succeeds, wait_until
 from lib.applications import FOLDER, Place, Queue, Sockets, numbers_in
@@ -65,10 +67,10 @@ class Balanced:
 
     def __init__(self, sandbox, network):
         haproxy = shutil.which("haproxy") or shutil.which("haproxy", path="/usr/sbin") or pytest.skip("run deps/install applications")
+        block, options = page_blocks("load-balancer.md")
         self.deployment = FileDeployment(sandbox, password=PASSWORD, network=network, shards=1, replicas=2, acks=1,
-                                         ports={"proxy": PORT, "sentinel": 26379})
+                                         ports={"proxy": PORT, "sentinel": 26379}, proxy_options=yaml.safe_load(options.commands)["proxy-options"])
         self.deployment.up()
-        (block,) = page_blocks("load-balancer.md")
         (sandbox.folder / "haproxy.cfg").write_text(re.sub(r"10\.0\.0\.(\d)", lambda at: self.deployment[int(at[1]) - 1].host, block.commands))
         self.haproxy = sandbox.spawn("haproxy", haproxy, "-db", "-dW", "-f", sandbox.folder / "haproxy.cfg")  # -dW refuses warnings
         sandbox.on_close(self.haproxy.kill)
@@ -178,3 +180,33 @@ def test_writes_without_a_reply_fail_or_run_twice(sandbox, network):
     assert rq.producer.wait() and "ConnectionError" in rq.producer.log()
     rq.workers[0].wait()
     wait_until(lambda: arrivals() == {"celery": 2, "sidekiq": 2, "rq": 0, "bullmq": 2, "socketio": 2}, "the writes have run again")
+
+
+@pytest.mark.parametrize("outage_s", [5, 10])
+def test_machine_that_returns_takes_no_jobs(sandbox, network, outage_s):
+    """HAProxy has closed the workers, but its resets have not reached their proxy."""
+    balanced = Balanced(sandbox, network)
+    d, machine = balanced.deployment, balanced.machine()
+    other = next(one for one in d.machines if one is not machine)
+
+    def primary():
+        servers = [one.client(7001) for one in d.machines]
+        return next(server for server in servers if server.info()["role"] == "master")
+
+    while primary().connection_pool.connection_kwargs["host"] == machine.host:
+        other.ctl("--yes", "failover", "shard-1")
+    server, workers = primary(), [balanced.client().connection_pool.make_connection() for _ in range(5)]
+    for worker in workers:
+        worker.send_command("BRPOP", "jobs", 0)
+    wait_until(lambda: server.info()["blocked_clients"] == len(workers), "the workers wait")
+    machine.net.disconnect()
+    returns = time.monotonic() + outage_s
+    for worker in workers:
+        with pytest.raises(redis.ConnectionError):
+            worker.read_response()
+    time.sleep(max(0, returns - time.monotonic()))
+    machine.net.reconnect()
+    wait_until(lambda: succeeds(machine.client().get, "probe") and not server.info()["silent_proxies"], "the proxy is back")
+    for job in range(10):
+        other.client().lpush("jobs", job)
+    assert other.client().llen("jobs") == 10
