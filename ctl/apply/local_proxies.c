@@ -79,10 +79,10 @@ void local_proxies_compare(struct apply *a, bool refuses_more) {
          "Local proxies of an older release that have logged in with a password that the file lacks",
          proxy_steps_fix(PROXY_REFUSED_LOGIN));
     if (is_guarded)
-        note(
-            &a->obstacles, &s, PROXY_REFUSED_PASSWORD, "This would lock out local proxies",
-            "Give them the new password first, with 'torc-ctl attach'. If they have an old one, keep it as "
-            "the first line of the password file until then, and apply that. To lock them out, add --force.");
+        note(&a->obstacles, &s, PROXY_REFUSED_PASSWORD, "This would lock out local proxies",
+             "If they have an old password, keep it as the first line of the password file, and apply that. "
+             "Then copy the file there, and run 'torc-ctl attach'. To lock them out until that step, add "
+             "--force.");
     else
         note(&a->notices, &s, PROXY_REFUSED_PASSWORD, "Local proxies whose password the file lacks",
              "After this run, copy the password file there, and run 'torc-ctl attach' again.");
