@@ -33,6 +33,7 @@ enum attachment_setting {
 struct attachment {
     char *settings[ATTACHMENT_SETTINGS]; /* owned; NULL: not given */
     bool is_stored;                      /* an earlier `attach` has left settings */
+    bool has_new_sentinels;              /* the command line names others than those settings */
     bool uses_units;
     struct deployment deployment; /* its `path` is that of the settings */
     struct machine machine;

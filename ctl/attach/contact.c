@@ -6,6 +6,7 @@
 #include "common/sites/standby.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/transport.h"
+#include <stdio.h>
 
 #define REACH_MS 2000
 
@@ -112,11 +113,9 @@ static bool try_sentinel(struct ctl *c, const char *text, struct view *v, struct
             c, "%s is not a sentinel of Torc. Name each machine with its sentinel's port, by default 26379",
             text);
     if (answers && c->deployment_id && v->record.deployment && v->record.deployment != c->deployment_id)
-        ok = ctl_error(
-            c,
-            "the sentinel %s belongs to another deployment than this machine's proxy serves. To change to "
-            "that one, run 'torc-ctl detach' first",
-            text);
+        ok =
+            ctl_error(c, "the sentinel %s belongs to another deployment than this machine's proxy serves. %s",
+                      text, CONTACT_CHANGE_ADVICE);
     if (!ok) view_deinit(v);
     if (ok && v->record.group_count == 0)
         buf_printf(silence, "%s%s: %s", silence->len ? "; " : "", text,
@@ -143,22 +142,41 @@ static bool has_usable_certificates(struct ctl *c) {
 
 /* The address of a sentinel that has left may be another program's by now. So if one sentinel gives a record,
  * rejections at other addresses do not count. */
-bool contact_try(struct ctl *c, struct view *v, struct buf *silence) {
+static bool try_sentinels(struct ctl *c, const char *list, struct view *v, struct buf *silence) {
+    char at[ADDRESS_MAX];
+    bool has_obstacle = false;
+    buf_clear(silence);
+    while (v->record.group_count == 0 && ctl_next_item(&list, at, sizeof(at))) {
+        view_deinit(v);
+        has_obstacle |= !try_sentinel(c, at, v, silence);
+    }
+    if (v->record.group_count) c->error[0] = '\0';
+    return v->record.group_count || !has_obstacle;
+}
+
+/* The proxy would stay with its deployment, whatever sentinels it is given. So new ones must prove that they
+ * belong to it. */
+static bool try_named(struct ctl *c, const char *named, struct view *v, struct buf *silence) {
+    char reason[sizeof(c->error)];
+    bool are_new = c->attachment->has_new_sentinels, ok = try_sentinels(c, named, v, silence);
+    if (v->record.group_count || !are_new || strstr(c->error, CONTACT_CHANGE_ADVICE)) return ok;
+    snprintf(reason, sizeof(reason), "%s", ok ? buf_cstr(silence) : c->error);
+    c->error[0] = '\0';
+    return ctl_error(c,
+                     "the named machines may not be of the deployment that this machine's proxy serves "
+                     "(%.300s). " CONTACT_CHANGE_ADVICE,
+                     reason);
+}
+
+bool contact_try(struct ctl *c, const char *named, struct view *v, struct buf *silence) {
     char at[ADDRESS_MAX];
     struct address address;
-    bool has_obstacle = false;
     take_addresses(c);
     take_certificates(c);
     c->attachment->deployment.sends_last_password = true;
     if (!has_usable_certificates(c)) return false;
     for (const char *rest = c->sentinels; ctl_next_item(&rest, at, sizeof(at));)
         if (address_parse(&address, at)) roll_call_add(c->link.roll_call, address);
-    for (const char *rest = c->sentinels;
-         v->record.group_count == 0 && ctl_next_item(&rest, at, sizeof(at));) {
-        view_deinit(v);
-        has_obstacle |= !try_sentinel(c, at, v, silence);
-    }
-    if (v->record.group_count == 0) return !has_obstacle;
-    c->error[0] = '\0';
-    return try_servers(c, &v->record);
+    if (named && c->deployment_id && !try_named(c, named, v, silence)) return false;
+    return try_sentinels(c, c->sentinels, v, silence) && try_servers(c, &v->record);
 }

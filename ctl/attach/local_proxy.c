@@ -9,6 +9,7 @@
 #include "common/io/io_stream.h"
 #include "ctl/core/restart_verdict.h"
 #include "ctl/deployment/children.h"
+#include "ctl/deployment/digests.h"
 #include "ctl/deployment/ownership.h"
 #include "ctl/deployment/proxy_probe.h"
 #include "ctl/deployment/subprocess.h"
@@ -231,4 +232,25 @@ void local_proxy_check(struct ctl *c, const struct record *r, struct findings *o
         findings_fix(out, "Run 'torc-ctl attach' on this machine.");
     }
     ctl_link_deinit(&link);
+}
+
+bool local_proxy_has_other_password(const struct ctl *c, const struct applied_files *h) {
+    const struct texts *own = &c->attachment->deployment.passwords[PROCESS_PROXY];
+    for (size_t i = 0; h->accepted.count && i < own->count; i++)
+        if (texts_find(&h->accepted, slice_of(digests_get(text_slice(&own->items[i]), h->salt).text)))
+            return false;
+    return h->accepted.count > 0;
+}
+
+void local_proxy_check_password(const struct ctl *c, const struct record *r, struct findings *out) {
+    const char *path = c->attachment->settings[ATTACHMENT_PROXY_PASSWORD_FILE];
+    struct applied_files h = {0};
+    applied_files_read(&h, r);
+    if (path && local_proxy_has_other_password(c, &h)) {
+        findings_add(out, FINDING_NOT_SERVING, NULL, "%s lacks the deployment's password for applications.",
+                     path);
+        findings_fix(out,
+                     "Copy the deployment's 'proxy-password-file' there, and run 'torc-ctl attach' again.");
+    }
+    applied_files_deinit(&h);
 }

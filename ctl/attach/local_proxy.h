@@ -5,6 +5,7 @@
 
 #include "common/health/findings.h"
 #include "ctl/attach/attachment.h"
+#include "ctl/deployment/applied_files.h"
 
 /* Appends the configuration, and has the installed proxy judge it. Nothing is written. */
 bool local_proxy_render(struct ctl *c, struct buf *out);
@@ -16,5 +17,9 @@ bool local_proxy_run(struct ctl *c, struct slice configuration);
 bool local_proxy_settle(struct ctl *c);
 /* Adds a problem unless the proxy serves all shards of the record, and a notice if it needs a restart. */
 void local_proxy_check(struct ctl *c, const struct record *r, struct findings *out);
+/* Whether the record has noted passwords for applications, and this machine's file has none of them. */
+bool local_proxy_has_other_password(const struct ctl *c, const struct applied_files *h);
+/* Adds a problem if that is so for the file of --proxy-password-file. */
+void local_proxy_check_password(const struct ctl *c, const struct record *r, struct findings *out);
 
 #endif

@@ -100,6 +100,8 @@ static bool take_arguments(struct ctl *c, char *const *given) {
         return ctl_error(
             c, "this machine has no local proxy yet. Name the Torc machines, as in 'torc-ctl attach "
                "10.0.0.1 10.0.0.2 10.0.0.3 --password-file /etc/torc/password'");
+    const char *stored = a->settings[ATTACHMENT_SENTINELS];
+    a->has_new_sentinels = is_complete && stored && strcmp(stored, given[ATTACHMENT_SENTINELS]) != 0;
     if (given[ATTACHMENT_PORT] || given[ATTACHMENT_BIND]) attachment_set(a, ATTACHMENT_SOCKET, NULL);
     for (enum attachment_setting i = 0; i < ATTACHMENT_SETTINGS; i++)
         if ((given[i] || is_complete) && !attachment_set(a, i, given[i])) return false;
@@ -177,14 +179,12 @@ static bool lacks_shared_options(const struct applied_files *h) {
     return false;
 }
 
-static bool accepts_own_password(const struct applied_files *h, const struct deployment *d) {
-    const struct texts *own = &d->passwords[PROCESS_PROXY];
-    char digest[APPLIED_DIGEST_LEN + 1];
-    for (size_t i = 0; h->accepted.count && i < own->count; i++) {
-        applied_digest(text_slice(&own->items[i]), slice_of(h->salt), digest);
-        if (texts_find(&h->accepted, slice_of(digest))) return true;
-    }
-    return h->accepted.count == 0;
+static bool has_right_password(struct ctl *c, const struct record *r) {
+    struct findings found = {0};
+    local_proxy_check_password(c, r, &found);
+    bool ok = found.count == 0 || ctl_error(c, "%s %s", found.all[0].text, found.all[0].fix);
+    findings_deinit(&found);
+    return ok;
 }
 
 /* Names what clients would find different at the deployment's own proxies. */
@@ -195,9 +195,12 @@ static void warn_of_differences(struct ctl *c, const struct record *r) {
     if (lacks_shared_options(&h))
         ctl_say(c, "Warning: this proxy does not know the deployment's proxy options yet. Run 'torc-ctl "
                    "apply' once on a Torc machine.\n");
-    if (!a->settings[ATTACHMENT_PROXY_PASSWORD_FILE] && !accepts_own_password(&h, &a->deployment))
+    if (!a->settings[ATTACHMENT_PROXY_PASSWORD_FILE] && local_proxy_has_other_password(c, &h))
         ctl_say(c, "Warning: the deployment's proxies give applications another password. Name it with "
                    "--proxy-password-file.\n");
+    if (a->settings[ATTACHMENT_PROXY_PASSWORD_FILE] && r->group_count && h.accepted.count == 0)
+        ctl_say(c, "Warning: --proxy-password-file is untested, because the deployment has noted no password "
+                   "for applications.\n");
     if (r->sentinels[0].site[0] && !a->settings[ATTACHMENT_SITE])
         ctl_say(c,
                 "Warning: the deployment has sites, and this proxy is in none. Name its site with --site.\n");
@@ -220,7 +223,8 @@ static int report(struct ctl *c, const struct record *r, struct buf *silence) {
         buf_append_str(&text, found.all[0].text);
     else
         buf_printf(&text,
-                   "The deployment does not answer, so the password and the addresses are untested (%s).",
+                   "The deployment does not answer, so the password and the addresses are untested (%s). If "
+                   "its machines have been replaced, run 'torc-ctl attach' with the current ones.",
                    buf_cstr(silence));
     int code = !is_ready               ? report_waiting(c, buf_cstr(&text))
                : local_proxy_settle(c) ? ctl_done(c, buf_cstr(&text))
@@ -245,7 +249,8 @@ static bool provide_parent(struct ctl *c, const struct arguments *given) {
 static int attach(struct ctl *c, const struct arguments *given) {
     struct view v = {0};
     struct buf silence = {0}, configuration = {0};
-    bool ok = prepare(c, given) && contact_try(c, &v, &silence) && local_proxy_render(c, &configuration);
+    bool ok = prepare(c, given) && contact_try(c, given->sentinels.ptr, &v, &silence) &&
+              has_right_password(c, &v.record) && local_proxy_render(c, &configuration);
     if (ok) warn_of_differences(c, &v.record);
     if (ok && !c->dry_run)
         ok = provide_parent(c, given) && machine_prepare(&c->attachment->machine) &&

@@ -68,7 +68,10 @@ static int show_deployment(struct ctl *c, enum fails_on fails_on) {
         proxies_check(c, &v.record, PROXIES_ALL, &v.findings);
         view_complete_fixes(&v.findings);
     }
-    if (ok && c->attachment) local_proxy_check(c, &v.record, &v.findings);
+    if (ok && c->attachment) {
+        local_proxy_check(c, &v.record, &v.findings);
+        local_proxy_check_password(c, &v.record, &v.findings);
+    }
     if (ok && view_list_proxies(&v, &c->link)) proxy_steps_check(c, &v);
     c->lacks_majority = false; /* the findings say so */
     if (ok && c->json)

@@ -10,6 +10,7 @@
  *
  * It never changes a record that exists; `apply` does. */
 #include "common/base/num.h"
+#include "ctl/attach/attachment.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/up_create.h"
 #include "ctl/commands/up_wait.h"
@@ -200,6 +201,9 @@ static bool open_file(struct up *u, const struct all_cores_options *options) {
                          "--password-file do not apply",
                          file);
     if (u->is_all_cores && options->folder == NULL && !access_trusts(c, DEPLOYMENT_LOCAL_PATH)) return false;
+    if (file == NULL && options->folder == NULL && attachment_exists())
+        return ctl_error(c, "this machine has a local proxy, which 'torc-ctl attach' starts. To run a "
+                            "deployment beside it, name a folder with --folder");
     if (u->is_all_cores && c->dry_run)
         return ctl_error(c, "--dry-run checks a deployment file; name it with -f");
     bool ok = (!u->is_all_cores || all_cores_write_file(c, options, &path)) &&

@@ -59,8 +59,9 @@ static bool reach_own_sentinel(struct ctl *c, const char *at, int64_t timeout_ms
     bool is_own = r.deployment == 0 || r.deployment == c->deployment_id;
     record_deinit(&r);
     if (is_own) return true;
-    snprintf(c->link.why, sizeof(c->link.why),
-             "the one at %.80s belongs to another deployment than this file's folder does", at);
+    snprintf(c->link.why, sizeof(c->link.why), "the one at %.60s belongs to another deployment than %s", at,
+             c->attachment ? "the local proxy. To change to it, run 'torc-ctl detach', and attach again"
+                           : "this file's folder does");
     return false;
 }
 

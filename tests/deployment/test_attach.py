@@ -2,6 +2,7 @@
 import contextlib
 import os
 import pathlib
+import shutil
 import signal
 import socket
 import stat
@@ -11,7 +12,7 @@ import pytest
 import redis
 
 from lib import Certificates, succeeds, wait_until
-from lib.file_deployment import FileDeployment
+from lib.file_deployment import FileDeployment, Machine
 from lib.local_proxy import LocalProxy
 
 
@@ -58,6 +59,7 @@ def test_life(sandbox):
         assert "Ready." in local.ctl(*words)
     session.assert_served()
     assert local.pid() == pid and d[0].host in local.ctl("status")
+    assert "has a local proxy" in local.ctl("up", "--dry-run", status=1)
     local.ctl("check", "--ignore-placement")
     assert "only the local proxy" in local.ctl("upgrade", "--force", status=2)
     os.kill(pid, signal.SIGKILL)
@@ -94,6 +96,40 @@ def test_mistakes_are_refused_before_anything_is_written(sandbox):
         assert d.password not in local.ctl("attach", *words, status=2)
     assert "dry run" in local.ctl(*local.arguments("--dry-run"))
     assert not local.folder.exists()
+
+
+@pytest.mark.parametrize("password", ["a secret", "another secret"])
+def test_machines_of_another_deployment_are_refused(sandbox, password):
+    _, local = start(sandbox)
+    local.start()
+    settings = (local.folder / "local-proxy").read_text()
+    other = FileDeployment(sandbox, machines=0, password=password)
+    other.machines.append(Machine(other, "127.0.0.9"))
+    other.settings["machines"] = [other[0].host]
+    other.write()
+    named = LocalProxy(other)
+    words = "attach", named.arguments()[1], "--port", local.port, "--password-file"
+    assert "'torc-ctl detach' first" in local.ctl(*words, named.password_file, status=1)  # it is still down
+    other.up()
+    for file in named.password_file, local.password_file:
+        assert "'torc-ctl detach' first" in local.ctl(*words, file, status=1)
+    assert (local.folder / "local-proxy").read_text() == settings
+    assert "Ready." in local.ctl("attach", local.arguments()[1], *words[1:], local.password_file)
+    local.ctl("detach")
+    assert "Ready." in local.start(*words, named.password_file) and local.client(password=password).set("key", "value")
+    assert other[0].client().exists("key")
+
+
+def test_deployment_that_was_created_again(sandbox):
+    d, local = start(sandbox)
+    local.start()
+    d.down()
+    shutil.rmtree(d[0].folder)
+    d[0].ctl("up", "--detach", "--new")
+    for command in "check", "attach":
+        assert "'torc-ctl detach'" in local.ctl(command, status=1)
+    local.ctl("detach")
+    assert "Ready." in local.start()
 
 
 def test_tls_ends_at_the_local_proxy(sandbox):
@@ -185,6 +221,7 @@ def test_clients_wait_for_a_deployment_that_is_down(sandbox):
     d.down()
     output = local.start()
     assert "is not ready. The deployment does not answer" in output and "Ready." not in output
+    assert "with the current ones" in output
     assert "no sentinel answers" in local.ctl("check", status=1)
     worker, producer, subscriber, leaver, plain = (Session(local) for _ in range(5))
     worker.connection.send_command("BLPOP", "jobs", 0)
@@ -272,6 +309,22 @@ def test_applications_keep_their_own_password(sandbox):
     assert "Warning" not in local.ctl("attach", "--proxy-password-file", sandbox.folder / "applications")
     assert local.client(password="for applications").set("key", "value")
     assert d.password not in local.client(password="for applications").config_get("*password").values()
+
+
+def test_wrong_password_for_applications(sandbox):
+    """During an outage `attach` cannot know it, so `check` finds it later."""
+    (sandbox.folder / "applications").write_text("for applications\n")
+    d, local = start(sandbox, proxy_password_file="../applications")
+    (local.home / "copy").write_text("typo\n")
+    words = local.arguments("--proxy-password-file", "copy")
+    assert "copy lacks the deployment's password" in local.ctl(*words, status=1) and not local.folder.exists()
+    d.down()
+    assert "untested" in local.start(*words)
+    d.up()
+    assert "copy lacks the deployment's password" in local.ctl("check", "--ignore-placement", status=1)
+    (local.home / "copy").write_text("for applications\n")
+    assert "Ready." in local.ctl("attach") and local.client(password="for applications").set("key", "value")
+    local.ctl("check", "--ignore-placement")
 
 
 def test_servers_define_the_default_user(sandbox):
