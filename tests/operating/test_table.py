@@ -11,12 +11,13 @@ from operating.sequence import SETUPS, deal, draw
 
 HAVE_OWN_ACTIONS = {"up", "down", "apply", "check", "export", "backup", "restore", "import", "compare"}
 USE_NO_DEPLOYMENT = {"assess"}
+RUN_ON_OTHER_MACHINES = {"attach", "detach"}  # tests/deployment/test_attach.py has them
 
 
 @pytest.mark.quick
 def test_each_command_has_an_action(sandbox):
     usage = subprocess.run([sandbox.program("torc-ctl"), "--help"], capture_output=True, text=True, check=True).stdout
-    assert set(re.findall(r"^  ([a-z][a-z-]*)", usage, re.M)) == HAVE_OWN_ACTIONS | USE_NO_DEPLOYMENT | set(COMMANDS)
+    assert set(re.findall(r"^  ([a-z][a-z-]*)", usage, re.M)) == HAVE_OWN_ACTIONS | USE_NO_DEPLOYMENT | RUN_ON_OTHER_MACHINES | set(COMMANDS)
 
 
 @pytest.mark.parametrize("name", CONDITIONS)
