@@ -38,7 +38,7 @@ def test_traffic_is_counted(node):
     client_id = client.run("CLIENT", "ID")
     client.run("WATCH", "a", "b")
     own_line = client.run("CLIENT", "LIST", "ID", client_id)  # another client could ask before the last send is counted
-    before = numbers(own_line)
+    before = {**line_of(observer, client_id), "tot-net-out": numbers(own_line)["tot-net-out"]}
     value = "v" * 300_000  # it is received in place
     assert replies(client, [("SET", "k", value), ("GET", "k"), ("PING",)]) == ["OK", value, "PONG"]
     received = len("*3 $3 SET $1 k $300000 %s *2 $3 GET $1 k *1 $4 PING ".replace(" ", "\r\n") % value)
@@ -46,8 +46,8 @@ def test_traffic_is_counted(node):
     wait_until(lambda: line_of(observer, client_id)["tot-net-out"] == before["tot-net-out"] + sent, "the replies are counted")
     after = line_of(observer, client_id)
     grown = {name: after[name] - before[name] for name in after}
-    assert (grown["tot-net-in"], grown["tot-cmds"], grown["avg-pipeline-len-sum"], after["watch"]) == (received, 4, 4, 2)
-    assert 2 <= grown["avg-pipeline-len-cnt"] <= 4 and grown["read-events"] >= 1
+    assert (grown["tot-net-in"], grown["tot-cmds"], grown["avg-pipeline-len-sum"], after["watch"]) == (received, 3, 3, 2)
+    assert 1 <= grown["avg-pipeline-len-cnt"] <= 3 and grown["read-events"] >= 1
     client.run("UNWATCH")
     assert line_of(observer, client_id)["watch"] == 0
 
