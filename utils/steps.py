@@ -98,6 +98,7 @@ NPM, RELEASED = ("build-npm",), ("build-released",)
 PEERS = ("build-peers",)
 REDIS = "redis-server"
 OVER_TCP = "env TORC_TEST_TRANSPORT=tcp pytest-3 -m 'not soak' "  # as between machines; the default is shared memory
+WITH_DEBUG_BUILD = "-m 'not soak and not quick' --build build/debug"  # `make test` runs the quick tests with that build
 NO_PLANTS = "TORC_TEST_SKIP=*planted*"  # planted bugs test the checkers, so the soak searches for them
 
 # The build step behind each fixture of tests/conftest.py that needs one.
@@ -125,14 +126,14 @@ def pytest_files() -> list[Step]:
     steps = []
     for path in sorted(glob.glob("tests/*/test_*.py", root_dir=ROOT)):
         folder, subject = path.split("/")[1], os.path.basename(path)[len("test_"):-len(".py")]
-        if folder == "package" or "\npytestmark = pytest.mark.soak\n" in text(path):  # other targets run it
+        if folder == "package" or re.search(r"\npytestmark = pytest.mark.(soak|quick)\n", text(path)):  # other targets run it
             continue
         name = folder if subject == folder else folder + "-" + subject
         needs = fixture_needs(path) + (("build-planted",) if name == "matrix-planted" else ())
         shipped = name.startswith(RELEASE_FILES) or (RELEASED[0] in needs and folder != "levels")
-        options, programs = ("", RELEASE) if shipped else (" --build build/debug", PROGRAMS)
+        options, programs = ("-m 'not soak'", RELEASE) if shipped else (WITH_DEBUG_BUILD, PROGRAMS)
         make_step = busy if name.startswith(BUSY_FILES) else waits
-        steps.append(make_step(name, "pytest-3 %s -m 'not soak'%s" % (path, options), programs + needs,
+        steps.append(make_step(name, "pytest-3 %s %s" % (path, options), programs + needs,
                                timeout_s=HOUR if folder in ("laws", "beside") else 900))
     return sorted(steps, key=lambda step: not step.name.startswith(LONG_FILES))
 
@@ -281,7 +282,7 @@ SOAK = [
     alone("marked", "pytest-3 tests -m soak --ignore tests/laws --ignore tests/levels --ignore tests/package",
           RELEASE + PEERS + RELEASED + ("build-first-release", "build-second-release", "build-fourth-release", "build-latest-release"),
           3 * HOUR),
-    *(replace(step, name="release-" + step.name, command=step.command.replace("build/debug", "build/release"),
+    *(replace(step, name="release-" + step.name, command=step.command.replace(WITH_DEBUG_BUILD, "-m 'not soak'"),
               needs=RELEASE + NPM + PEERS) for step in pytest_files()
       if PROGRAMS[0] in step.needs and not step.name.startswith(("matrix", "laws", "levels"))),
     alone("laws", "pytest-3 tests/laws -m soak --build build/debug", PROGRAMS, HOUR),
