@@ -129,7 +129,7 @@ def pytest_files() -> list[Step]:
         if folder == "package" or re.search(r"\npytestmark = pytest.mark.(soak|quick)\n", text(path)):  # other targets run it
             continue
         name = folder if subject == folder else folder + "-" + subject
-        needs = fixture_needs(path) + (("build-planted",) if name == "matrix-planted" else ())
+        needs = fixture_needs(path)
         shipped = name.startswith(RELEASE_FILES) or (RELEASED[0] in needs and folder != "levels")
         options, programs = ("-m 'not soak'", RELEASE) if shipped else (WITH_DEBUG_BUILD, PROGRAMS)
         make_step = busy if name.startswith(BUSY_FILES) else waits
@@ -222,7 +222,6 @@ TEST_FULL = seeded(SEED, [
     BUILD_NPM,
     Step("build-npm-applications", Kind.WAITS, 600, "deps/npm applications"),
     BUILD_PEERS,
-    build("planted", "debug", "build/debug/torc-server-planted", PROGRAMS),
     BUILD_RELEASE,
     BUILD_RELEASED,
     BUILD_LATEST_RELEASE,
@@ -279,13 +278,15 @@ SOAK = [
     BUILD_PROGRAMS,
     build("asan", "asan", "unit-programs sim-programs programs"),
     BUILD_SIMS,
-    alone("marked", "pytest-3 tests -m soak --ignore tests/laws --ignore tests/levels --ignore tests/package",
+    alone("marked", "pytest-3 tests -m soak --ignore tests/laws --ignore tests/levels --ignore tests/matrix --ignore tests/package",
           RELEASE + PEERS + RELEASED + ("build-first-release", "build-second-release", "build-fourth-release", "build-latest-release"),
           3 * HOUR),
     *(replace(step, name="release-" + step.name, command=step.command.replace(WITH_DEBUG_BUILD, "-m 'not soak'"),
               needs=RELEASE + NPM + PEERS) for step in pytest_files()
       if PROGRAMS[0] in step.needs and not step.name.startswith(("matrix", "laws", "levels"))),
     alone("laws", "pytest-3 tests/laws -m soak --build build/debug", PROGRAMS, HOUR),
+    build("planted", "debug", "build/debug/torc-server-planted", PROGRAMS),
+    alone("matrix-planted", "pytest-3 tests/matrix/test_planted.py --build build/debug", ("build-planted",)),
     alone("old-system", "pytest-3 tests/package/test_old_system.py", (), HOUR),
     alone("levels", "pytest-3 tests/levels -m soak --build build/debug", PROGRAMS + ("build-second-release",)),
     alone("operator", "tests/operating/run --count 100 --jobs 4", RELEASE, 2 * HOUR),

@@ -40,6 +40,7 @@ def test_known_violations_still_occur(sandbox, redis_server, seed):
     assert not [entry for entry in KNOWN if not occurs(entry)], "these no longer occur, so remove them from known.txt"
 
 
+@pytest.mark.soak
 def test_a_lost_save_is_noticed(sandbox, redis_server, seed, monkeypatch):
     monkeypatch.setattr(Target, "save", lambda target: None)
     assert "loss" in dict(perform(sandbox, one_server, redis_server, Case("sessions", "crash", "server"), seed).violations)

@@ -17,6 +17,7 @@ def test_cost_follows_the_work(sandbox, rng):
     ledger.audit(CostLaw(sandbox, ledger).examine, choose("cost", rng, 1))
 
 
+@pytest.mark.soak
 def test_a_planted_walk_and_a_planted_refusal_are_found(sandbox, monkeypatch):
     planted.implement(monkeypatch, "matrix.client", b"HLEN", "return #redis.call('HKEYS', KEYS[1])")
     monkeypatch.setattr(forms, "SCRIPT", b"assert(ARGV[2] ~= 'HGET') " + forms.SCRIPT)

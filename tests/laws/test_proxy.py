@@ -35,6 +35,7 @@ def test_while_a_shard_is_late(sandbox):
     ledger.check([delays.SUBJECT])
 
 
+@pytest.mark.soak
 def test_planted_differences_are_found(sandbox, monkeypatch):
     """A wrong reply, a wrong write with the right reply, a lost invalidation and a lost event."""
     ledger = Ledger()

@@ -14,6 +14,7 @@ def test_a_read_harms_nothing(sandbox, rng):
     ledger.audit(ReadsLaw(sandbox, ledger).examine, choose("reads", rng, 1))
 
 
+@pytest.mark.soak
 def test_a_planted_copy_that_stays_is_found(sandbox, monkeypatch):
     """One copy fits, and those of a crowd do not."""
     planted.implement(monkeypatch, "laws.reads", b"HLEN",
@@ -23,6 +24,7 @@ def test_a_planted_copy_that_stays_is_found(sandbox, monkeypatch):
     assert list(ledger.found) == [("hash", "crowd", "HLEN")]
 
 
+@pytest.mark.soak
 def test_a_planted_peak_of_memory_is_found(sandbox, monkeypatch):
     """The memory is free again before the next write, so only the peak shows it."""
     planted.implement(monkeypatch, "laws.reads", b"HLEN",

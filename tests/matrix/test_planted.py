@@ -6,6 +6,8 @@ from matrix.case import Case
 from matrix.client import Fault
 from matrix.paths import commands, files
 
+pytestmark = pytest.mark.soak
+
 # The path and a condition of the case that must find it, and its message.
 BUGS = {
     "skips-compression": (commands.dump_restore, plan.COMPRESSED, "the data does not fit"),

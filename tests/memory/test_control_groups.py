@@ -202,6 +202,7 @@ def test_full_servers_live_in_any_container(sandbox, rng, draw):
     live(Containers(sandbox, draw_limit_mb(rng, 32, 512)), rng, ("random", "sessions")[draw % 2], draw % 4 < 2)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("has_maxmemory", [True, False])
 def test_redis_lives_through_the_same(sandbox, rng, redis8, has_maxmemory):
     """Redis takes about 50 MB for the thousand writers, which is more than a smaller container leaves."""
