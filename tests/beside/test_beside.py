@@ -22,10 +22,19 @@ def share(seed):
     return cases
 
 
+def all_pairs(seed):
+    """A third of the cases, with every pair of a work, a condition and a target."""
+    rng = random.Random(seed)
+    works, conditions, targets = (rng.sample(column, len(column)) for column in SERVER_COLUMNS)
+    return {Case(work, condition, targets[(i + j) % len(targets)]) for i, work in enumerate(works) for j, condition in enumerate(conditions)}
+
+
 def pytest_generate_tests(metafunc):
     if "case" in metafunc.fixturenames:
-        quick = share(metafunc.config.option.seed)
-        metafunc.parametrize("case", [pytest.param(case, id=str(case), marks=[pytest.mark.quick] * (case in quick)) for case in CASES])
+        quick, pairs = share(metafunc.config.option.seed), all_pairs(metafunc.config.option.seed)
+        metafunc.parametrize("case", [
+            pytest.param(case, id=str(case), marks=[pytest.mark.quick] * (case in quick) + [pytest.mark.soak] * (case not in pairs))
+            for case in CASES])
 
 
 def test_case(sandbox, redis_server, case, seed):

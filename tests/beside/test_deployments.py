@@ -16,6 +16,7 @@ from lib import ROUNDS, Network, Sandbox
 ALWAYS = list(itertools.product(["locks", "databases", "messages", "tracking", "drawn"], ["timeout", "stall"]))
 CRASHES = [name for name, condition in CONDITIONS.items() if condition.crashes]
 FAILURES = [name for name, condition in CONDITIONS.items() if condition.needs_proxy]
+MAIN_TARGETS = ["up", "machines"]
 
 
 def covering_set(seed, target):
@@ -23,15 +24,24 @@ def covering_set(seed, target):
     works = random.Random(f"{seed}/{target}").sample(list(WORKS), len(WORKS))
     pairs = {(works[(i + turn) % len(works)], condition) for turn in range(ROUNDS) for i, condition in enumerate(CONDITIONS)}
     pairs.update(ALWAYS)
-    if target in ("up", "machines"):
+    if target in MAIN_TARGETS:
         pairs.update(itertools.product(WORKS, CRASHES), itertools.product(["shared"], FAILURES))
     left_out = {"sentinel": FAILURES, "one": ["down"]}.get(target, ())  # they need a proxy, or a second shard
     cases = sorted(Case(work, condition, target) for work, condition in pairs if condition not in left_out)
     return sorted(cases, key=lambda case: (case.condition in CRASHES + FAILURES, CONDITIONS[case.condition].evicts))
 
 
+def repeated_crashes(seed):
+    """Without these, each work still meets each kind of crash, and a crash on each main target."""
+    works = random.Random(seed).sample(list(WORKS), len(WORKS))
+    return {Case(work, crash, MAIN_TARGETS[(i + j) % len(MAIN_TARGETS)]) for i, work in enumerate(works) for j, crash in enumerate(CRASHES)}
+
+
 def pytest_generate_tests(metafunc):
-    metafunc.parametrize("case", [case for target in DEPLOYMENTS for case in covering_set(metafunc.config.option.seed, target)], ids=str)
+    seed = metafunc.config.option.seed
+    repeated = repeated_crashes(seed)
+    metafunc.parametrize("case", [pytest.param(case, id=str(case), marks=[pytest.mark.soak] * (case in repeated))
+                                  for target in DEPLOYMENTS for case in covering_set(seed, target)])
 
 
 class Reused:
