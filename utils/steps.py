@@ -114,7 +114,8 @@ BUSY_FILES = ("matrix", "laws", "applications", "compression", "differential", "
 # These measure or use the programs as they are shipped, as do tests with the last release. All others use the debug build.
 RELEASE_FILES = ("applications", "compression", "containers", "differential", "interop", "manual", "memory", "scaling-grow",
                  "scaling-make_cluster", "search-libraries", "security", "sketches", "view-browser", "beside", "crash", "proxy-pools")
-LONG_FILES = ("laws", "matrix", "deployment", "sites", "migration", "manual-upgrade")
+LONG_FILES = ("laws", "matrix", "deployment", "sites", "migration", "manual-upgrade", "beside", "history-money", "proxy-outages",
+              "monitoring-alerts", "proxy-messages", "scaling-grow", "view-browser")
 
 
 def fixture_needs(path: str) -> tuple[str, ...]:
@@ -240,7 +241,6 @@ TEST_FULL = seeded(SEED, [
     waits("exchange-replication", "pytest-3 tests/interop/exchange/test_replication.py", RELEASE + PEERS, REDIS),
     waits("operator", OPERATOR % (12 * SEED), PROGRAMS, timeout_s=HOUR),
     waits("cold-operator", OPERATOR % (12 * SEED + 6), PROGRAMS, timeout_s=HOUR),
-    *pytest_files(),
     waits("seeded-unit", "utils/run-cmocka build/debug/tests/unit", UNITS),
     waits("interop-cluster", "pytest-3 tests/interop/cluster", RELEASE + NPM),
     waits("interop-encrypted", "pytest-3 tests/interop/encrypted", RELEASE + NPM, REDIS),
@@ -255,6 +255,7 @@ TEST_FULL = seeded(SEED, [
     busy("instructions", "tests/bench/instructions", RELEASE),
     busy("proxy-asan", "pytest-3 tests/proxy/cases --build build/asan --engine epoll", ASAN, tool=REDIS),
     busy("memory-compaction-asan", "pytest-3 tests/memory/test_compaction.py --build build/asan", ASAN),
+    *pytest_files(),
     tcl("asan", "epoll", "--seed %d" % SEED, 1200),
     simulation("sim-sentinel", SIM_SEEDS % 3, "build/debug/tests/sim/sentinel", SIMS),
     simulation("sim-failover", SIM_SEEDS % 3, "build/debug/tests/sim/failover", SIMS),
