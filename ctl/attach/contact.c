@@ -8,7 +8,8 @@
 #include "ctl/deployment/transport.h"
 #include <stdio.h>
 
-#define REACH_MS 2000
+#define REACH_MS      2000
+#define CHANGE_ADVICE "To change to another deployment, run 'torc-ctl detach' first"
 
 static void list_sentinels(struct attachment *a, const struct record *known) {
     const struct record_sentinel *s;
@@ -113,9 +114,9 @@ static bool try_sentinel(struct ctl *c, const char *text, struct view *v, struct
             c, "%s is not a sentinel of Torc. Name each machine with its sentinel's port, by default 26379",
             text);
     if (answers && c->deployment_id && v->record.deployment && v->record.deployment != c->deployment_id)
-        ok =
-            ctl_error(c, "the sentinel %s belongs to another deployment than this machine's proxy serves. %s",
-                      text, CONTACT_CHANGE_ADVICE);
+        ok = ctl_error(c, "the sentinel %s belongs to another deployment than this machine's proxy serves%s",
+                       text,
+                       c->attachment->has_new_sentinels ? "" : ". " CHANGE_ADVICE); /* or try_named adds it */
     if (!ok) view_deinit(v);
     if (ok && v->record.group_count == 0)
         buf_printf(silence, "%s%s: %s", silence->len ? "; " : "", text,
@@ -159,13 +160,10 @@ static bool try_sentinels(struct ctl *c, const char *list, struct view *v, struc
 static bool try_named(struct ctl *c, const char *named, struct view *v, struct buf *silence) {
     char reason[sizeof(c->error)];
     bool are_new = c->attachment->has_new_sentinels, ok = try_sentinels(c, named, v, silence);
-    if (v->record.group_count || !are_new || strstr(c->error, CONTACT_CHANGE_ADVICE)) return ok;
+    if (v->record.group_count || !are_new) return ok;
     snprintf(reason, sizeof(reason), "%s", ok ? buf_cstr(silence) : c->error);
     c->error[0] = '\0';
-    return ctl_error(c,
-                     "the named machines may not be of the deployment that this machine's proxy serves "
-                     "(%.300s). " CONTACT_CHANGE_ADVICE,
-                     reason);
+    return ctl_error(c, "the named machines cannot replace the former ones: %.400s. " CHANGE_ADVICE, reason);
 }
 
 bool contact_try(struct ctl *c, const char *named, struct view *v, struct buf *silence) {

@@ -6,8 +6,6 @@
 #include "ctl/attach/attachment.h"
 #include "ctl/core/view.h"
 
-#define CONTACT_CHANGE_ADVICE "To change to another deployment, run 'torc-ctl detach' first"
-
 /* For commands other than `attach`: opens the attachment, and gives `c` its sentinels, passwords and
  * certificates, unless options have named others. */
 bool contact_open(struct ctl *c);
