@@ -131,6 +131,10 @@ static enum state ask_state(const struct ctl *c, struct ctl_link *link) {
         link->login = logins.all[i];
         is_reached = ctl_link_reach(link, attachment_address(c->attachment).text, REACH_MS);
     }
+    if (!is_reached && link->timed_out) { /* the login may wait for the deployment */
+        link->login = (struct resp_credentials){0};
+        is_reached = ctl_link_reach(link, attachment_address(c->attachment).text, REACH_MS);
+    }
     if (!is_reached) return link->login_rejected ? STATE_UNKNOWN : STATE_SILENT;
     enum state state = !ctl_is_ok(link, restart_verdict_ask(&verdict, link, false)) ? STATE_UNKNOWN
                        : verdict.is_replaced || verdict.changes.len                 ? STATE_OUTDATED

@@ -276,6 +276,8 @@ static bool await_answer(struct machine *m, const struct start *s, struct ctl_li
     int64_t absent_ms = 0, loading_ms = 0;
     if (s->options.count == 0) return true;
     struct address address = machine_address(m, s->process);
+    /* A proxy can let a login wait for the deployment. */
+    link->login = s->local.kind == PROCESS_PROXY ? (struct resp_credentials){0} : m->ctl->link.login;
     CTL_WAIT(w, link, SILENT_MS) {
         if (!m->runner->is_running(m, &s->local)) {
             absent_ms += w.waited_ms - w.previous_waited_ms;

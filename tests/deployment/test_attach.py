@@ -328,9 +328,15 @@ def test_wrong_password_for_applications(sandbox):
 
 
 def test_servers_define_the_default_user(sandbox):
-    _, local = start(sandbox, proxy_options={"default-user": "servers"})
+    """A login then waits for the deployment, which must stop neither `up` nor `attach`."""
+    d, local = start(sandbox, proxy_options={"default-user": "servers"})
     assert "Ready." in local.start()
     assert local.client().config_get("default-user") == {"default-user": "servers"}
+    local.stop()
+    d.down()
+    assert "is not ready" in local.start("attach")
+    d.up()
+    assert local.client().set("key", "value")
 
 
 def test_options_of_an_upgraded_deployment(sandbox, sixth_release):
