@@ -215,6 +215,18 @@ def test_change_of_the_password_closes_no_client(sandbox):
         local.client(password=old).ping()
 
 
+def test_password_is_replaced_at_once(sandbox):
+    d, local = start(sandbox)
+    local.start()
+    d.password = "the next"
+    for path in local.password_file, sandbox.folder / "password":
+        path.write_text(d.password + "\n")
+    assert "To lock them out until that step, add --force" in d[0].ctl("--yes", "apply", check=False).stdout
+    d[0].ctl("--yes", "apply", "--force")
+    assert "Ready." in local.ctl("attach") and local.client().set("key", "value")
+    local.ctl("check", "--ignore-placement")
+
+
 def test_clients_wait_for_a_deployment_that_is_down(sandbox):
     """The machine is new, so it has neither a map nor the deployment's options."""
     d, local = start(sandbox, options={"databases": 32}, proxy_options={"spread-publish": "yes"})
