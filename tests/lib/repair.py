@@ -33,6 +33,15 @@ def wait_until_caught_up(primary: Server, replica: Server, timeout_s: float = 30
     wait_until(has_all, "the replica has caught up", timeout_s, pause_s=0.02)
 
 
+def wait_until_stored(server: Server) -> None:
+    """Waits until a kill would lose nothing. A replica writes its append-only file a little after it has applied a write."""
+    def is_stored() -> bool:
+        state = server.info("persistence")
+        return not any(state[name] for name in ("aof_rewrite_in_progress", "aof_rewrite_scheduled", "aof_buffer_length"))
+
+    wait_until(is_stored, "the file is complete")
+
+
 def alter(replica: Server, *commands: tuple, db: int = 0) -> None:
     """Writes to a replica behind its primary's back."""
     client = replica.client(db=db)

@@ -2,7 +2,7 @@
 import pytest
 from lib import Deployment, wait_until
 from lib.datasets import FAR_MS, large_commands, run_all, small_commands
-from lib.repair import alter, cut_off, fill, link_bytes, verify, wait_until_caught_up, writing
+from lib.repair import alter, cut_off, fill, link_bytes, verify, wait_until_caught_up, wait_until_stored, writing
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import count, send_multi, wait_until_settled
 
@@ -119,8 +119,7 @@ def test_all_kinds_of_data_arrive_under_load_and_are_stored(sandbox):
 
     primary.client().delete("large:hash", *("brief:%d" % i for i in range(20)))  # they still expire
     wait_until_caught_up(primary, replica)
-    wait_until(lambda: not (state := replica.info("persistence"))["aof_rewrite_in_progress"] and not state["aof_rewrite_scheduled"],
-               "the file is complete")
+    wait_until_stored(replica)
     replica.restart()
     wait_until(lambda: digest(replica) == digest(primary), "the merged data is loaded")
 

@@ -2,7 +2,7 @@
 import pytest
 from lib import Deployment, wait_until
 from lib.datasets import FAR_MS, large_commands, run_all, run_tool, small_commands
-from lib.repair import alter, named_keys, verify, wait_until_caught_up, writing
+from lib.repair import alter, named_keys, verify, wait_until_caught_up, wait_until_stored, writing
 
 LIBRARY = "#!lua name=lib\nredis.register_function('f', function() return %d end)"
 
@@ -65,7 +65,7 @@ def test_a_repair_undoes_no_concurrent_write_and_is_stored(sandbox):
         status, events = verify(sandbox, primary, "--repair")
     assert (status, events[-1]["repaired_keys"]) == (0, 50)
     wait_until_caught_up(primary, replica)
-    wait_until(lambda: replica.info("persistence")["aof_rewrite_in_progress"] == 0, "the file is complete")
+    wait_until_stored(replica)
     replica.restart()
     wait_until(lambda: replica.run("DEBUG", "DIGEST") == primary.run("DEBUG", "DIGEST"), "the repaired data is loaded")
 
