@@ -92,8 +92,9 @@ def test_new_password(sandbox):
 
 
 def test_new_ca(sandbox):
-    """Both CAs have the same name, as the manual's command gives them."""
-    old, new = (Certificates(sandbox.folder / name, "ec") for name in ("old", "new"))
+    """Both CAs have the same name, as the manual's command gives them. The old certificate is made last: if it expired a second
+    before the new one, `check` would report that too."""
+    new, old = (Certificates(sandbox.folder / name, "ec") for name in ("new", "old"))
     ours, theirs = sandbox.folder / "torc", sandbox.folder / "local"
 
     def put(folder, trusted, own):
