@@ -497,7 +497,7 @@ fuzz: ## run each fuzzer (FUZZ_SECONDS=60 ONLY=word); corpora stay in build/fuzz
 
 .PHONY: soak
 soak: ## the longest runs: many seeds, planted bugs, fuzzers, old releases
-	@deps/install build test fuzz released old-system arm64
+	@deps/install build test fuzz applications released old-system arm64
 	@utils/test-all --soak $(STEPS)
 
 .PHONY: cov
