@@ -179,6 +179,21 @@ def test_a_write_on_a_broken_connection_does_not_undo_a_later_one(sandbox):
     expect(client.run("GET", "key"), right=b"second value", known=b"first value")
 
 
+@problem("If a proxy crashes, an unanswered write can be missing")
+def test_a_crash_of_the_proxy_leaves_no_gap_in_a_pipeline(sandbox):
+    """The row "Crash" of tests/beside/known.txt."""
+    deployment = start(sandbox, server_options=["--appendonly", "yes"])
+    one, two = deployment.primary("one"), deployment.primary("two")
+    two.kill()
+    client = send(deployment.proxy, ("SET", TWO + "first", 1), ("SET", ONE + "second", 1))
+    wait_until(lambda: one.run("EXISTS", ONE + "second"), "the later write has run")
+    assert not has_input(client)
+    deployment.proxy.restart()
+    two.start()
+    deployment.wait_until_healthy()
+    expect(deployment.proxy.run("EXISTS", TWO + "first"), right=1, known=0)
+
+
 def lost_read_before_a_write(sandbox, network, written):
     """The primary's machine sends nothing to the proxy for a moment, and then crashes. Returns the reply to a read of SESSION, which
     the primary had sent before its client wrote another key."""
