@@ -1,6 +1,6 @@
 /* Queue pins: the pins that the sentinels add and remove by themselves, for the default prefixes of job
  * queues (docs/internals/colocation.md). They are ordinary pins. The record has one more line for each that
- * has a history:
+ * has a state to remember:
  *
  *      queue-pin <pin> <state> <is_automatic> <at_ms> <rest_ms>
  *

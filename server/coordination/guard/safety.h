@@ -17,7 +17,7 @@ enum safety_level {
     SAFE_ON_STANDBY,    /* on the standby site's replicas that answer; no client may wait for this */
 };
 
-/* A point in this server's history of writes. */
+/* A point in this server's sequence of writes. */
 struct write_point {
     uint64_t stream_offset, journal_position;
     uint64_t snapshots; /* how many had begun; only a later one has everything */
