@@ -48,6 +48,8 @@ def test_blocking_pop_takes_no_later_job(sandbox, processes, requests):
     pushed = send_and_finish(sandbox, server, ["LPUSH jobs job"])
     (server.folder / "reads-stall").unlink()
     assert b"job" not in replies.read() and pushed.read() == b":1\r\n"
+    if entrance is not server:  # a proxy that learns of the close too late puts the cold element back
+        wait_until(lambda: client.llen("cold"), "the element is back")
     assert (client.llen("jobs"), client.llen("cold")) == (1, len(requests))
 
 
