@@ -14,6 +14,9 @@
  * the old server's last MOVED, for request 4, can make 4 the probe before the new server has rejected 2
  * and 3. Then 2 takes over, and 4 waits. Age is request.serial.
  *
+ * A probe that waits for a primary, and follows no MOVED, gives up its role when it enters a detour. The
+ * request before it may wait without a limit, and the probe would hold up other clients for as long.
+ *
  * In a deployment with one shard, all slots share one probe. */
 #ifndef TORC_PROXY_PROBE_H
 #define TORC_PROXY_PROBE_H

@@ -175,6 +175,7 @@ static void resend(struct thread *t, struct retry *retry) {
     must(r->flags & REQUEST_SENT);
     if (!p->is_private && detour_applies(request_whole(r), p->conns_id)) {
         detour_wait(r, retry, resend_aside);
+        if (p->waits) stop_probing(t, r);
         return;
     }
     close_if_departed(p);

@@ -11,7 +11,7 @@ import time
 import pytest
 from laws.table import spec_of, specs
 from lib import Deployment, wait_until
-from lib.resp import ErrorText, encode
+from lib.resp import ErrorText, encode, read_or_error
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import key_on
 
@@ -398,3 +398,23 @@ def test_a_client_that_cannot_subscribe_is_closed(scene, shards, way):
 def test_the_proxy_answers_its_own_commands(scene, way):
     for seen in scene.seen["plain", way]:
         assert seen.ended - seen.sent < SLACK_S and bool(seen.errors()) == (way == "refused"), seen
+
+
+@pytest.mark.parametrize("behind", ["GET {rq:a}b", "MULTI; GET {rq:a}b; EXEC"])
+@pytest.mark.parametrize("shards", [1, 3])
+def test_a_pipeline_that_waits_without_a_limit_holds_up_no_other_client(sandbox, shards, behind):
+    """The write is in doubt, so the read behind it is the first request to wait for the shard."""
+    deployment = Deployment(sandbox, dict.fromkeys("abc"[:shards], 1), use_ctl=True, server_options=CLUSTER_MODE, tolerant=True)
+    deployment.proxy.options = ["--threads", 1]
+    deployment.start(replicate=False)
+    worker, other = deployment.proxy.connect(), deployment.proxy.connect()
+    worker.run("SET", "{rq:a}b", 1)
+    victim = next(server for server in deployment.servers if server.run("KEYS", "{rq:a}b"))
+    victim.pause()
+    worker.socket.sendall(b"".join(encode(command.split()) for command in ["INCR rq:a", *behind.split("; ")]))
+    wait_until(lambda: b"cmd=set" not in other.run("CLIENT", "LIST"), "the proxy has read the pipeline")
+    victim.kill()
+    wait_until(lambda: b"inquiry" in other.run("CLIENT", "LIST"), "the write is in doubt")
+    other.socket.settimeout(TIMEOUT_S + SLACK_S)
+    other.send("GET", "{rq:a}page")
+    assert read_or_error(other).startswith("CLUSTERDOWN")

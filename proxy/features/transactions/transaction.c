@@ -448,10 +448,12 @@ static void send_to_owner(struct transaction *t) {
 
 static void send_again(struct thread *thread, struct retry *retry) {
     struct transaction *t = LIST_OWNER(retry, struct transaction, retry);
-    if (detour_applies(t->whole, t->conns_id))
-        detour_wait(t->whole, retry, on_detour_turn);
-    else
+    if (!detour_applies(t->whole, t->conns_id)) {
         send_to_owner(t);
+        return;
+    }
+    detour_wait(t->whole, retry, on_detour_turn);
+    if (t->at[0] == '\0') probe_end(t->clients, goes_to(t), t->retry.serial, false);
 }
 
 /* It joins no detour, because the requests that are released with it take the shared connection. */
