@@ -254,8 +254,8 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
         backend_close(b, u->down_why);
         return;
     }
-    /* A replica has no writes that a new connection could overtake. */
-    bool only_reads = u->primary && u->ejected && b->first->sent_us > u->demoted_us;
+    /* A sentinel or a replica has no writes that a new connection could overtake. */
+    bool only_reads = u->is_sentinel || (u->primary && u->ejected && b->first->sent_us > u->demoted_us);
     if (now_us - b->first->sent_us > timeout_us * (only_reads ? 1 : BACKEND_SILENT_TIMES) &&
         !is_working(b, now_us, timeout_us)) {
         backend_close(b, "it has been silent for too long");
