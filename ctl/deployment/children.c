@@ -128,12 +128,17 @@ static bool writes_log_of(pid_t pid, const struct machine *m, const struct local
     return is_same_file(output, path_of(m, p->name, ".log", log));
 }
 
+static pid_t read_pid(const char *path) {
+    char text[16];
+    read_start(path, text, sizeof(text));
+    return (pid_t)strtol(text, NULL, 10);
+}
+
 /* 0 if it does not run. A full disk leaves the pid file empty. A parent of release 0.3.0 overwrites that of a
  * process in an included `dir`, which it takes for ended. */
 static pid_t pid_of(const struct machine *m, const struct local_process *p) {
-    char path[PATH_MAX], text[16];
-    read_start(path_of(m, p->name, ".pid", path), text, sizeof(text));
-    pid_t named = (pid_t)strtol(text, NULL, 10), pid;
+    char path[PATH_MAX];
+    pid_t named = read_pid(path_of(m, p->name, ".pid", path)), pid;
     if (is_process(named, p)) return named;
     DIR *all = access(path, F_OK) == 0 ? opendir("/proc") : NULL;
     while ((pid = next_of_program(all, p)))
@@ -278,10 +283,14 @@ static void spawn(struct parent *parent, struct child *child) {
     if (!is_wanted(parent, child)) kill(pid, SIGTERM); /* a `stop` has come too early to find it */
 }
 
-/* Follows a proxy to its successor. */
+/* Follows a proxy to its successor, also to one that has crashed since the last look. */
 static void observe(const struct parent *parent, struct child *child) {
-    pid_t named = pid_of(parent->m, &child->process);
-    child->pid = named ? named : child->pid && is_process(child->pid, &child->process) ? child->pid : 0;
+    const struct local_process *p = &child->process;
+    char path[PATH_MAX];
+    pid_t latest = p->kind == PROCESS_PROXY ? read_pid(path_of(parent->m, p->name, ".pid", path)) : 0;
+    if (latest == 0) latest = child->pid;
+    pid_t named = pid_of(parent->m, p);
+    child->pid = named ? named : latest && is_process(latest, p) ? latest : 0;
 }
 
 static void add_wanted(struct parent *parent) {

@@ -12,7 +12,7 @@ import pytest
 import redis
 
 from lib import Certificates, succeeds, wait_until
-from lib.file_deployment import FileDeployment, Machine
+from lib.file_deployment import FileDeployment, Machine, running_in
 from lib.local_proxy import LocalProxy
 
 
@@ -184,6 +184,32 @@ def test_upgrades_close_no_client(sandbox, address):
     assert [found.name for found in local.folder.glob("proxy/torc-proxy.map*")] == ["torc-proxy.map"]
     local.ctl("detach")
     assert not path.exists()
+
+
+def test_successor_that_crashes_at_once_is_replaced(sandbox):
+    """The parent never sees it alive, and the former process still has a client."""
+    _, local = start(sandbox)
+    local.start()
+    session, former = Session(local), local.pid()
+    with local.parent.paused():
+        os.kill(former, signal.SIGUSR2)
+        wait_until(lambda: "no more clients are accepted" in local.parent.log(), "the successor has taken over")
+        os.kill(successor := local.pid(), signal.SIGKILL)
+        wait_until(lambda: local.pid() != successor, "the successor has ended")
+    wait_until(lambda: succeeds(local.client().ping), "a proxy listens again")
+    session.assert_served()
+
+
+def test_silent_connection_to_a_sentinel_is_replaced(sandbox):
+    """The sentinel's name may have a new address. A connection to a server is kept for 50 seconds."""
+    d, local = start(sandbox)
+    local.start()
+    sentinel = running_in(d[0].folder)["sentinel-%d" % d.settings["ports"]["sentinel"]]
+    os.kill(sentinel, signal.SIGSTOP)
+    try:
+        wait_until(lambda: "is down: it does not answer" in local.parent.log(), "the proxy has tried a new connection", timeout_s=30)
+    finally:
+        os.kill(sentinel, signal.SIGCONT)
 
 
 def test_change_of_the_password_closes_no_client(sandbox):
