@@ -185,6 +185,7 @@ class Run:
         self.has_ended = False
         self.saved_between: tuple[int, int] | None = None  # after a crash: the times of the save's start and of the crash
         self.failed_at = math.inf  # the time of a failure that the proxies must hide
+        self.may_lose_messages = False  # a shard without replicas has crashed
         self.batches_left = itertools.count(self.rng.randrange(3), -1)  # until that failure
         self.first_time = threading.Semaphore()  # for what a condition does only once
         self.hook_lock, self.probe_lock = threading.Lock(), threading.Lock()

@@ -154,7 +154,7 @@ def with_crash(run: Run, work: Action, of_all: bool = True) -> None:
         run.target.save()
         victim = None if of_all else run.target.draw_victim(victims)
         if victim and run.target.is_sharded and victim not in run.target.entries:
-            run.failed_at = time.monotonic_ns()
+            run.failed_at, run.may_lose_messages = time.monotonic_ns(), run.target.is_only_copy(victim)
             run.target.kill_one(victim)
             run.target.wait_for_recovery()
             return

@@ -59,6 +59,10 @@ class Target:
         """Only for the control, which is one process."""
         return self.entries[0]
 
+    def is_only_copy(self, _node: Node) -> bool:
+        """Whether it is the primary of a shard without replicas."""
+        return False
+
     def kill_one(self, victim: Node) -> None:
         victim.kill()
 
@@ -124,6 +128,9 @@ class Deployed(Target):
 
     def draw_victim(self, rng: random.Random) -> Node:
         return rng.choice(self.primaries if rng.random() < 0.7 else self.children)
+
+    def is_only_copy(self, node: Node) -> bool:
+        return node in self.primaries and self.primaries == self.servers
 
     def kill_one(self, victim: Node) -> None:
         kill([victim.pid])

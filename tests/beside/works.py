@@ -202,9 +202,14 @@ def messages(run: Run) -> None:
         subscriber("SUBSCRIBE", "news")
     together(publish_all, partial(listen, subscribers[0]))
     listen(subscribers[1])
-    if any(sorted(texts) != sorted(sum(sent, [])) for texts in received):
+    if run.may_lose_messages:  # a strict expected failure in proxy/test_message_failures.py
+        kept = [[[text for text in texts if text in got] for texts in sent] for got in received]
+    else:
+        kept = [sent, sent]
+    if any(sorted(got) != sorted(sum(lists, [])) for got, lists in zip(received, kept)):
         run.violate("error", f"the subscribers got {list(map(len, received))} of {sum(map(len, sent))} messages, or other ones")
-    elif received[0] != received[1] or any([text for text in received[0] if text in texts] != texts for texts in sent):
+    elif ([text for text in received[0] if text in received[1]] != [text for text in received[1] if text in received[0]] or
+          any([text for text in got if text in texts] != texts for got, lists in zip(received, kept) for texts in lists)):
         run.violate("order", "messages changed places")
 
 

@@ -4,6 +4,7 @@ import select
 import time
 
 import pytest
+from known.problem import KnownProblem, expect as expect_known
 from lib import Deployment, succeeds, wait_until
 from lib.proxy_clients import pipeline, running
 from lib.repair import wait_until_caught_up
@@ -175,6 +176,17 @@ def test_a_subscriber_outlasts_orderly_restarts_and_crashes_just_after_a_message
         deployment.wait_for_writes()
     deployment.proxy.run("PUBLISH", "news", 5)
     assert listener.read()[-1] == b"5"
+
+
+@pytest.mark.xfail(strict=True, raises=KnownProblem, reason="a shard without replicas has no copy of a message, because no file gets one")
+def test_a_crash_without_replicas_loses_no_message_in_flight(sandbox):
+    deployment, far = start(sandbox, {"one": 1}, *options_for("restart"))
+    listener = listen(deployment, far, "SUBSCRIBE", "news")
+    with far.paused():
+        pipeline(deployment.proxy.connect(), [("PUBLISH", "news", BALLAST)] * 60)
+        fail(deployment, "one", "restart")
+    wait_until(lambda: deployment.proxy.run("PUBLISH", "news", "end"), "the shard has the subscription again")
+    expect_known(len(list(iter(lambda: listener.read()[-1], b"end"))) < 60, right=False, known=True)
 
 
 def test_a_subscriber_changes_its_channels_during_a_slow_failover(sandbox):
