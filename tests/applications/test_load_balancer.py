@@ -164,9 +164,14 @@ def test_jobs_and_messages_on_their_way_are_lost(sandbox, network):
 
 
 def test_writes_without_a_reply_fail_or_run_twice(sandbox, network):
-    """RQ's worker also gets no reply, when it reports that it has taken the job."""
+    """RQ's worker also gets no reply, when it reports that it has taken the job. Socket.IO's other server may subscribe again
+    only after the second broadcast, so a subscriber at another proxy counts the broadcasts."""
     balanced = Balanced(sandbox, network)
     programs = Programs(sandbox, balanced)
+    lost = balanced.machine()
+    witness = next(machine for machine in balanced.deployment.machines if machine is not lost).client().pubsub()
+    witness.psubscribe("socket.io#*")
+    assert witness.get_message(timeout=TIMEOUT_S)
     keys, rq = [library.name + ":unanswered" for library in programs.libraries], programs.queues["rq"]
     with programs.tap.silencing("requests", b'lpush.*"task": "record"', b'lpush.*"class":"Record"', b"rpush.*rq:queue:", b'"number"',
                                 b"publish.*socket.io#", b"hset.*rq:worker:.*busy", *(b"incr.*" + key.encode() for key in keys)):
@@ -179,7 +184,9 @@ def test_writes_without_a_reply_fail_or_run_twice(sandbox, network):
         ("reply", "2"), ("failed", "Socket closed unexpectedly"), ("failed", "ConnectionError"), ("reply", "2")]
     assert rq.producer.wait() and "ConnectionError" in rq.producer.log()
     rq.workers[0].wait()
-    wait_until(lambda: arrivals() == {"celery": 2, "sidekiq": 2, "rq": 0, "bullmq": 2, "socketio": 2}, "the writes have run again")
+    wait_until(lambda: arrivals().items() >= {"celery": 2, "sidekiq": 2, "rq": 0, "bullmq": 2}.items(), "the writes have run again")
+    first, second = (witness.get_message(timeout=TIMEOUT_S) for _ in range(2))
+    assert first and first == second
 
 
 @pytest.mark.parametrize("outage_s", [5, 10])
