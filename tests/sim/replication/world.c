@@ -2,6 +2,7 @@
  * the test itself promotes the replica with the highest offset. */
 #include "tests/sim/replication/world.h"
 #include "common/base/mem.h"
+#include "common/resp/resp_reply.h"
 #include "server/keyspace/database.h"
 #include "server/observe/digest.h"
 #include "server/types/string/string.h"
@@ -67,13 +68,14 @@ static void on_connected(struct io_stream *s, int error) {
 /* The reply to the write itself, after those to SELECT, MULTI and queued commands; NULL if it is
  * incomplete. */
 static const char *answer_of(const struct writer *wr) {
-    int before = wr->number == TRANSACTIONS ? 6 : 1;
-    const char *at = wr->in.ptr, *end = at + wr->in.len;
-    for (int i = 0; i < before && at; i++)
-        at = memchr(at, '\n', (size_t)(end - at)) ? (const char *)memchr(at, '\n', (size_t)(end - at)) + 1
-                                                  : NULL;
-    if (at == NULL || at == end || end[-1] != '\n') return NULL;
-    return *at == '*' && end - at < (ptrdiff_t)strlen("*4\r\n+OK\r\n:1\r\n:2\r\n:3\r\n") ? NULL : at;
+    int replies = wr->number == TRANSACTIONS ? 7 : 2;
+    const char *at = wr->in.ptr, *end = at + wr->in.len, *last = NULL;
+    for (int i = 0; i < replies; i++) {
+        last = at;
+        if (at == end || !resp_value_skip(&at, end)) return NULL;
+    }
+    assert_true(at == end);
+    return last;
 }
 
 static void on_recv(struct io_stream *s, struct io_buf bytes) {
