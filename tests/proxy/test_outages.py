@@ -134,6 +134,7 @@ class Scene:
         del self.deployment.record
         self.numbers, self.seen, self.connections = itertools.count(), {}, []
         self.mended = None
+        time.sleep(1)  # a server proves nothing about requests from around its first start or full sync
 
     def key(self, prefix, group):
         number, tags = next(self.numbers), self.tags.get(group, self.tags["b"])
@@ -259,7 +260,6 @@ def load(sandbox, shards):
 def fail_over(sandbox, shards, is_silent):
     """The sentinels take longer than request-timeout."""
     scene = Scene(sandbox, shards, 2)
-    time.sleep(1)  # a replica proves nothing about requests from around its full sync
     (scene.victim.pause if is_silent else scene.victim.kill)()
     while scene.deployment.primary("b") is scene.victim:
         scene.send_all()
