@@ -892,6 +892,7 @@ def test_large_sort_on_a_paused_server_reads_hashes_with_expired_fields(sandbox)
     client.rpush("ids", *range(LARGE_KEYS))
     client.execute_command("CLIENT", "PAUSE", 3600000, "WRITE")
     assert client.execute_command("SORT_RO", *SORT[1:]) == [b"0"]
+    assert field(client, "used_memory_peak") < 13 * MB
 
 
 def test_repeated_script_is_tracked(sandbox):

@@ -80,6 +80,7 @@ static const struct entry *read_at_once(struct call *call, struct slice name, co
 const struct entry *sliced_read_by_pattern(struct call *call, struct slice name, const char **error) {
     if (!pace_is_on()) return read_at_once(call, name, error);
     struct sliced *s = LIST_OWNER(pacer_here, struct sliced, pacer);
+    if (s->is_outdated) return NULL; /* its next run needs the memory that more values would take */
     if (keyspace_has_cold_values(call->keyspace) && (*error = fetch_between_slices(s, name))) return NULL;
     s->is_outdated |= call->keyspace->follows || s->due_ms <= call->keyspace->now_ms;
     const struct entry *e = s->is_outdated ? NULL : key_read_name(call, call->db, name, KEY_TOUCH);
