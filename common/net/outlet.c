@@ -91,6 +91,11 @@ bool outlet_on_sent(struct outlet *o, size_t bytes) {
     return o->unsent || o->writer.first;
 }
 
+void outlet_note_bypass(struct outlet *o, size_t bytes) {
+    must(o->first == NULL && outlet_waiting(o) == 0);
+    o->begin = o->end = o->given = o->sent += bytes;
+}
+
 void outlet_done(struct outlet *o, uint64_t position) {
     must_slow(position >= o->done && position <= outlet_position(o));
     o->done = position;

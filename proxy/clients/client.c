@@ -82,7 +82,7 @@ static size_t send_in_place(struct client *c, const char *bytes, size_t len) {
     if (outlet_waiting(&c->out) || needs_replied_hook(c)) return 0;
     size_t sent = io_send_now(&c->stream, bytes, len);
     c->thread->stats.bytes_out += sent;
-    c->traffic.sent_bytes += sent;
+    outlet_note_bypass(&c->out, sent);
     return sent;
 }
 

@@ -10,7 +10,7 @@ import time
 
 import pytest
 import redis
-from lib import ROUNDS, Certificates, Deployment, ReplyError, wait_until
+from lib import ROUNDS, TIMEOUT_S, Certificates, Deployment, ReplyError, wait_until
 from lib.file_deployment import FileDeployment
 from lib.resp import encode
 from lib.shards import assert_shards_were_crossed, start_shards
@@ -197,3 +197,22 @@ def test_a_silent_shard_and_a_client_that_never_reads_delay_the_stop_by_seconds(
             writer.read()
         assert writer.read() == 1 and writer.file.read() == reader.file.read() == b""
         assert proxy.wait(20) == 0
+
+
+def test_a_slow_reader_keeps_a_reply_that_was_sent_in_place(sandbox):
+    """The reply is the connection's first, and goes to the kernel without being copied into the proxy's output."""
+    server, proxy = start(sandbox)
+    job = b"x" * 20_000
+    server.client().rpush("a", job)
+    with socket.socket() as client:
+        client.settimeout(TIMEOUT_S)
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2048)
+        client.connect((proxy.host, proxy.port))
+        client.sendall(b"LPOP a\r\n")
+        client.recv(1, socket.MSG_PEEK)
+        begin_stop(proxy)
+        time.sleep(0.5)
+        client.sendall(b"PING\r\n")
+        with client.makefile("rb") as replies:
+            assert replies.read() == b"$%d\r\n%s\r\n" % (len(job), job)
+    assert proxy.wait() == 0

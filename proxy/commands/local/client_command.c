@@ -76,7 +76,7 @@ void client_command_describe(const struct client *c, struct buf *out) {
         .traffic = c->traffic,
     };
     line.traffic.received_bytes -= io_stream_recv_into_left(&c->stream);
-    line.traffic.sent_bytes += c->out.given; /* the rest has bypassed the outlet */
+    line.traffic.sent_bytes = c->out.given;
     client_line_write(out, &line);
     buf_deinit(&flags);
 }
