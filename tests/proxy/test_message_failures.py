@@ -392,6 +392,8 @@ def test_no_file_gets_a_message_and_no_message_waits_for_a_file(sandbox):
             expect(listener, ["secret"])
 
     def files():
+        for primary, replica in deployment.groups.values():
+            wait_until_caught_up(primary, replica)
         wait_until(lambda: not any(s.info("persistence")["aof_buffer_length"] for s in deployment.servers), "the files have all records")
         return [b"".join(path.read_bytes() for path in server.folder.rglob("*.aof")) for server in deployment.servers]
 
