@@ -222,8 +222,7 @@ def test_a_lost_machine_costs_no_job_three_seconds_later_nor_after_its_restart(s
     deployment.proxy.run("RPUSH", "jobs", *range(len(lost)))
     assert deployment.proxy.run("LLEN", "jobs") == len(lost)
     far.machine.power_on()
-    far.start()
-    worker = far.connect()
+    worker = far.start().wait_for_map().connect()
     assert [int(worker.run("BLPOP", "jobs", 1)[1]) for _ in lost] == list(range(len(lost)))
 
 

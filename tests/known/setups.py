@@ -19,9 +19,7 @@ def start(sandbox, shards=2, members=1, server_options=(), proxy_options=(), **s
 
 
 def second_proxy(deployment, *options):
-    proxy = deployment.start_proxy(deployment.sandbox.proxy("--threads", 1, *options, start=False))
-    wait_until(lambda: "shard0" in proxy.info("shards"), "the proxy has its map")
-    return proxy
+    return deployment.start_proxy(deployment.sandbox.proxy("--threads", 1, *options, start=False))
 
 
 def send(node, *commands):

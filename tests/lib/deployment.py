@@ -90,7 +90,7 @@ class Deployment:
 
     def start_proxy(self, proxy):
         proxy.options += ["--sentinels", self.sentinel_addresses(), "--sentinels-map", proxy.folder / "map"]
-        return proxy.start()
+        return proxy.start().wait_for_map()
 
     def monitor_options(self):
         words = []

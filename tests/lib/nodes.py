@@ -10,7 +10,7 @@ import redis.retry
 from .peers import module_options
 from .process import Process
 from .resp import Connection
-from .wait import TIMEOUT_S, wait_until
+from .wait import TIMEOUT_S, succeeds, wait_until
 
 TRANSPORT_OPTIONS = {"shm": [], "tcp": ["--shared-memory", "no"]}[os.environ.get("TORC_TEST_TRANSPORT", "shm")]
 
@@ -169,3 +169,8 @@ class Proxy(Node):
     def leading_arguments(self):
         transport = TRANSPORT_OPTIONS if os.path.dirname(self.program) == self.build else []  # earlier releases lack the option
         return transport + (["--server-tls", "yes", "--sentinel-tls", "yes"] if self.tls else [])
+
+    def wait_for_map(self):
+        """Without a map file, a proxy answers before its sentinels have named the shards."""
+        wait_until(lambda: succeeds(self.client().ping), "%s has its map" % self.name)
+        return self
