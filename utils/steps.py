@@ -214,7 +214,7 @@ CI = seeded(SEED, [
     computes("lint", "make -s --no-print-directory BUILD=debug lint-added", PROGRAMS, HOUR, CORES, writes="debug"),
 ])
 
-OPERATOR = "tests/operating/run %d --count 6 --all-actions --no-shrink --build build/debug"
+OPERATOR = "tests/operating/run %d --count 6 --jobs 2 --all-actions --no-shrink --build build/debug"
 DIFFERENTIAL = "TORC_DIFFERENTIAL=build/release/differential tests/differential/run --seed %d" % SEED
 SIM_SEEDS = "TORC_SIM_SEEDS=%%d TORC_SIM_FIRST=%d %s" % (SEED, NO_PLANTS)
 
