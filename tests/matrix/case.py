@@ -146,14 +146,14 @@ class Case:
 
     # --- what paths call ---
 
-    def fill(self, source: Server, tags: Sequence[str] = ("a",)) -> Server:
+    def fill(self, source: Server, tags: Sequence[str] = ("a",), buffer_bytes: int = 0) -> Server:
         """Creates all keys on the source, and waits for their compression. Where memory is to be nearly full, all servers
-        then get the maxmemory that makes it so."""
+        then get the maxmemory that makes it so, with `buffer_bytes` for the connections of the path."""
         self.data = self.new_dataset(tags)
         self.write_all(source)
         if Condition.COMPRESSED in self.conditions or Condition.FULL in self.conditions:
             memory = self.memory_with_active_keys(source) if self.is_cold else source.info("memory")
-            self.maxmemory = counted_memory(memory) + SPARE_BYTES + COLD_SPARE_BYTES * self.is_cold
+            self.maxmemory = counted_memory(memory) + SPARE_BYTES + buffer_bytes + COLD_SPARE_BYTES * self.is_cold
             plain_bytes = counted_memory(memory) + memory["compression_saved"]
             assert Condition.FULL in self.conditions or self.is_cold or plain_bytes > 1.5 * self.maxmemory, "the data would fit anyway"
             for server in self.servers:

@@ -11,6 +11,7 @@ from ..groups import Group
 from ..row import Command
 
 PATIENCE_MS = 60_000
+INPUT_BYTES = 2 << 20  # a batch of RESTOREs waits in input buffers, which count towards maxmemory
 
 
 class PoolClient(Client):
@@ -29,7 +30,7 @@ def is_rebuilt(proxy: Node) -> bool:
 def pool_repair(case: Case) -> Group:
     """The proxy rebuilds an empty server from the other copy. It sends the time that a key has left, so the deadline moves by
     as long as that takes."""
-    source = case.fill(case.server())
+    source = case.fill(case.server(), buffer_bytes=INPUT_BYTES)
     group = case.group()
     case.define_indexes(group.primary)
     login = ("--server-user", "operator", "--server-password", PASSWORD) if case.login("operator") else ()
