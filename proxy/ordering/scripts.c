@@ -59,10 +59,11 @@ static void ask(struct search *s, struct upstream *u, struct slice digest) {
 static struct search *ask_others(struct thread *t, struct slice text, uint32_t place,
                                  const struct upstream *lacking) {
     struct servers *servers = t->members[CREW_SERVERS];
-    struct slice command = {0}, digest = {0};
+    struct slice digest = {0}; /* the second word of the request */
     struct search *s = mem_alloc(sizeof(*s));
     *s = (struct search){.thread = t, .place = place, .left = 1};
-    if (!resp_next_element(text, &command) || !resp_next_element(text, &digest)) return s;
+    for (int word = 0; word < 2; word++)
+        if (!resp_next_element(text, &digest)) return s;
     TOPOLOGY_FOR(shard, servers->map) {
         struct upstream *u = servers_upstream(servers, shard);
         bool was_asked = lacking && lacking->identity.finds_scripts && u->identity.finds_scripts;
