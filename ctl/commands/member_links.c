@@ -44,6 +44,7 @@ static bool open_links(struct member_links *m, struct ctl *c, bool with_standby)
     } else if (count == 0) {
         ctl_fail("the sentinels know no server", "run 'torc-ctl create' first");
     } else {
+        m->record_version = v.record.version;
         m->all = mem_zalloc(count * sizeof(*m->all));
         connect_members(m, &v.record, true, true);
         connect_members(m, &v.record, false, with_standby);

@@ -19,6 +19,7 @@ struct member_links {
     struct ctl *ctl;         /* borrowed */
     struct member_link *all; /* owned; the primaries come first */
     size_t count;
+    uint64_t record_version; /* of the record that has named them */
 };
 
 /* Reads the record through c->link, and connects to its members. Prints an error and returns false if there

@@ -139,8 +139,9 @@ void standby_report_refusals(struct ctl *c) {
     findings_deinit(&found);
 }
 
-/* Adds the number of the primary's findings to *findings. On failure, sets m->link.why. */
-static bool await_audit(struct member_link *m, int64_t *findings) {
+/* Adds the number of the primary's findings to *findings. On failure, sets m->link.why. Each other shard's
+ * failover makes a new audit due, so only an audit under the final record counts. */
+static bool await_audit(struct member_link *m, uint64_t record_version, int64_t *findings) {
     int64_t of_others = *findings;
     if (!m->answers) return false;
     CTL_WAIT(w, &m->link, CTL_WAIT_MS) {
@@ -151,7 +152,8 @@ static bool await_audit(struct member_link *m, int64_t *findings) {
         if (!ctl_is_ok(&m->link, reply)) return false;
         struct slice info = buf_slice(reply);
         *findings = of_others + info_text_int(info, "transaction_findings");
-        if (info_text_is(info, "role", "master") && !info_text_is(info, "transaction_audit_pending", "1"))
+        if ((uint64_t)info_text_int(info, "guard_record_version") >= record_version &&
+            info_text_is(info, "role", "master") && !info_text_is(info, "transaction_audit_pending", "1"))
             return true;
         snprintf(m->link.why, sizeof(m->link.why),
                  "this primary may still find half-applied transactions. Start all shards, resolve any stuck "
@@ -165,7 +167,8 @@ int standby_report_partial(struct ctl *c) {
     int64_t findings = 0;
     int code = !member_links_open_main_site(&members, c);
     for (struct member_link *m = members.all; m && m < members.all + members.count; m++)
-        if (m->is_primary && !await_audit(m, &findings)) code = ctl_fail(m->address.text, m->link.why);
+        if (m->is_primary && !await_audit(m, members.record_version, &findings))
+            code = ctl_fail(m->address.text, m->link.why);
     member_links_close(&members);
     if (findings) {
         code |= ctl_transactions(c, 0, NULL);
