@@ -418,3 +418,18 @@ def test_a_pipeline_that_waits_without_a_limit_holds_up_no_other_client(sandbox,
     other.socket.settimeout(TIMEOUT_S + SLACK_S)
     other.send("GET", "{rq:a}page")
     assert read_or_error(other).startswith("CLUSTERDOWN")
+
+
+def test_no_member_of_a_batch_runs_after_its_client_was_dropped(sandbox):
+    """The write of one healthy shard joins the batch of the request across shards that precedes it."""
+    deployment = Deployment(sandbox, dict.fromkeys("ab", 1), use_ctl=True, server_options=CLUSTER_MODE, tolerant=True)
+    deployment.start(replicate=False)
+    lost, healthy = (key_on(deployment, group) for group in "ab")
+    leaver, other = deployment.proxy.connect(), deployment.proxy.connect()
+    leaver.run("CLIENT", "SETNAME", "leaver")
+    deployment.primary("a").kill()
+    leaver.socket.sendall(encode(["LMOVE", lost, healthy, "LEFT", "LEFT"]) + encode(["INCR", healthy]))
+    wait_until(lambda: b"cmd=incr" in other.run("CLIENT", "LIST"), "the proxy has read the pipeline")
+    leaver.close()
+    wait_until(lambda: b"name=leaver" not in other.run("CLIENT", "LIST"), "the client is dropped")
+    assert other.run("GET", healthy) is None

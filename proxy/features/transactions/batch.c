@@ -9,6 +9,7 @@
 #include "proxy/clients/walk.h"
 #include "proxy/core/credentials.h"
 #include "proxy/features/transactions/tally.h"
+#include "proxy/ordering/outage.h"
 #include "proxy/servers/cursors.h"
 
 /* A server executes a transaction in one turn, and its keys are locked meanwhile. */
@@ -217,7 +218,8 @@ static void send_joined(struct batch *b, struct across_request *request) {
 }
 
 static void send_next(struct batch *b) {
-    while (b->first && (b->first->whole->client == NULL || b->thread->closing))
+    while (b->first &&
+           (b->first->whole->client == NULL || b->thread->closing || outage_drops(b->first->whole)))
         fail_first(b, SLICE("-ERR the proxy is closing the connection. Nothing was executed\r\n"));
     if (b->first == NULL) {
         must(b->bytes == 0);
