@@ -426,10 +426,11 @@ def test_no_member_of_a_batch_runs_after_its_client_was_dropped(sandbox):
     deployment.start(replicate=False)
     lost, healthy = (key_on(deployment, group) for group in "ab")
     leaver, other = deployment.proxy.connect(), deployment.proxy.connect()
+    leaver.run("MGET", lost, healthy)  # a thread batches only for servers that it has met
     leaver.run("CLIENT", "SETNAME", "leaver")
     deployment.primary("a").kill()
     leaver.socket.sendall(encode(["LMOVE", lost, healthy, "LEFT", "LEFT"]) + encode(["INCR", healthy]))
-    wait_until(lambda: b"cmd=incr" in other.run("CLIENT", "LIST"), "the proxy has read the pipeline")
+    wait_until(lambda: b"setname" not in other.run("CLIENT", "LIST"), "the proxy has read the pipeline")
     leaver.close()
     wait_until(lambda: b"name=leaver" not in other.run("CLIENT", "LIST"), "the client is dropped")
     assert other.run("GET", healthy) is None
