@@ -92,7 +92,7 @@ bool outlet_on_sent(struct outlet *o, size_t bytes) {
 }
 
 void outlet_note_bypass(struct outlet *o, size_t bytes) {
-    must(o->first == NULL && outlet_waiting(o) == 0);
+    must(!o->keeps && outlet_waiting(o) == 0);
     o->begin = o->end = o->given = o->sent += bytes;
 }
 

@@ -45,7 +45,7 @@ void outlet_hold(struct outlet *o);
 void outlet_open(struct outlet *o);
 /* From on_sent, when all bytes of the send went out. True: there is more to flush. */
 bool outlet_on_sent(struct outlet *o, size_t bytes);
-/* Counts bytes that the owner has sent itself, while nothing was waiting or kept. */
+/* Counts bytes that the owner has sent itself, while nothing was waiting. Not with `keeps`. */
 void outlet_note_bypass(struct outlet *o, size_t bytes);
 /* Bytes before `position` will not be read back. */
 void outlet_done(struct outlet *o, uint64_t position);
