@@ -78,11 +78,15 @@ class Machine:
         self.sandbox, self.number, self.address, self.cable = sandbox, number, ADDRESS % number, "cable%d" % number
         self.neighbours = {}  # machine -> the hardware address that gets its packets
         self.holder = sandbox.spawn("machine", "unshare", "--net", "sleep", "infinity")
+        self.namespace = os.open(os.devnull, os.O_RDONLY)  # finds its daemons also after an interrupt has ended the idle process
+        sandbox.on_close(os.close, self.namespace)
         self.plug_in()
 
     def plug_in(self):
         bridge_namespace = os.readlink("/proc/thread-self/ns/net")
         wait_until(lambda: os.readlink("/proc/%d/ns/net" % self.holder.pid) != bridge_namespace, "the namespace exists")
+        with open("/proc/%d/ns/net" % self.holder.pid, "rb") as namespace:
+            os.dup2(namespace.fileno(), self.namespace, inheritable=False)
         run("ip", "link", "add", self.cable, "type", "veth", "peer", "name", "eth0", "address", "02:00:00:00:00:%02x" % self.number,
             "netns", self.holder.pid)
         run("ip", "link", "set", self.cable, "master", "hub", "up")
@@ -112,7 +116,7 @@ class Machine:
 
     def pids(self):
         """Of all processes on this machine, including daemons and forked children."""
-        namespace, found = os.readlink("/proc/%d/ns/net" % self.holder.pid), set()
+        namespace, found = os.readlink("/proc/self/fd/%d" % self.namespace), set()
         for pid in filter(str.isdigit, os.listdir("/proc")):
             with contextlib.suppress(OSError):
                 if os.readlink("/proc/%s/ns/net" % pid) == namespace:
