@@ -3,8 +3,8 @@
  *
  * A loss that is not survived is a problem only where the operator has asked for zones, and otherwise a
  * notice. Servers alone do not show that: they may have an availability-zone just for clients that prefer a
- * nearby replica. Processes that are down are left to the other checks. The standby site takes no part in
- * failovers, so it is left out. */
+ * nearby replica. The checks before this one report processes that are down, and survival is promised only if
+ * they have found nothing acute. The standby site takes no part in failovers, so it is left out. */
 #include "common/sites/zones.h"
 #include "common/sites/standby.h"
 #include "sentinel/health/health.h"
@@ -213,7 +213,7 @@ void check_losses(const struct health *h, struct findings *out) {
         findings_add(out, FINDING_NOTICE, NULL,
                      "Everything%s runs in the zone %s, so its loss would not be survived%s.", scope,
                      r->sentinels[0].zone, unaided);
-    if (survives && facts.declared && !facts.one_zone)
+    if (survives && facts.declared && !facts.one_zone && !findings_are_acute(out))
         findings_add(out, FINDING_NOTICE, NULL,
                      "The deployment would survive the loss of any one %szone%s%s.",
                      !facts.spans_sites  ? ""

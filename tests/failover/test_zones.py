@@ -51,6 +51,12 @@ def test_check_names_the_group_and_the_zone(sandbox):
     deployment.order("acks", GROUP, 1, "--other-zone")
     wait_for_check(deployment, 0, "would survive the loss of any one zone.")
     assert "wait for 1 of its replicas in other zones" in deployment.order("status")
+    for node in deployment.servers[3], deployment.sentinels[2]:
+        node.stop()
+        wait_for_check(deployment, 1, node.address)
+        assert "would survive" not in deployment.ctl("check").output
+        node.start()
+        wait_for_check(deployment, 0, "would survive the loss of any one zone.")
 
     move(deployment, deployment.servers[3], "b")
     wait_for_check(deployment, 1, "would not survive the loss of the zone a: too few replicas would remain")

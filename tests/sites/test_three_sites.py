@@ -64,7 +64,7 @@ def test_round_trips_and_lag_are_shown(sites):
     deployment.start()
     sites.shape(round_trip_ms=80)
     wait_for_round_trips(deployment, 80, at_most_ms=120)
-    assert "would survive the loss of any one site, zone or machine" in deployment.order("status")
+    wait_until(lambda: "would survive the loss of any one site, zone or machine" in deployment.ctl("status").output, "status says so")
 
     sites.cut("asia")
     began_s = time.monotonic()
