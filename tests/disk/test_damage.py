@@ -145,7 +145,8 @@ def test_values_of_each_type_are_repaired_and_nothing_else_changes(sandbox, layo
     digest, changes = server.run("DEBUG", "DIGEST"), field(server, "rdb_changes_since_last_save")
     lose_file(server)
     count = field(server, "disk_keys")
-    assert not saves(server)
+    with servers[abs(index - 1)].paused():  # its neighbour: a repair during the read would only put the save off
+        assert not saves(server)
     wait_for_repairs(server, count)
     assert field(server, "rdb_changes_since_last_save") == changes
     assert [each.run("DEBUG", "DIGEST") for each in servers] == [digest] * len(servers)
@@ -185,7 +186,8 @@ def test_a_lost_file_heals_within_the_memory_limit(sandbox):
     fill_large(primary)
     settle([primary, replica])
     os.truncate(file_of(primary), 0)
-    assert not saves(primary)
+    with replica.paused():
+        assert not saves(primary)
     wait_until(lambda: field(primary, "disk_repaired_keys") > 10000 and not damaged(primary) and saves(primary), "a save succeeds")
     assert field(primary, "used_memory_peak") < 20 << 20 and field(primary, "disk_blocking_reads") == 0
     assert primary.run("DEBUG", "DIGEST") == replica.run("DEBUG", "DIGEST")
