@@ -37,6 +37,10 @@ def state(connection, key, ignored=()):
     return {**keep(stream), b"groups": [keep(group) for group in groups]}
 
 
+def entry_ids(connection, key):
+    return {entry[0] for entry in connection.run("XRANGE", key, "-", "+")}
+
+
 def without_idle_times(words, reply):
     if words[0] != "XREADGROUP" or not isinstance(reply, list):
         return reply
@@ -101,11 +105,28 @@ def test_replies_are_those_of_redis(sandbox, redis8, rng):
     torc, redis = sandbox.server(*OPTIONS).connect(), sandbox.server(*OPTIONS, program=redis8.server).connect()
     for key in range(ROUNDS):
         for words in commands(rng, key, portable=False):
-            assert without_idle_times(words, run(torc, *words)) == without_idle_times(words, run(redis, *words)), words
-            assert state(torc, key) == state(redis, key), words
+            ours, theirs = (without_idle_times(words, run(server, *words)) for server in (torc, redis))
+            if {"MAXLEN", "ACKED"} <= set(words) and (left := entry_ids(redis, key) - entry_ids(torc, key)):  # see the next test
+                assert torc.run("XLEN", key) >= next(word for word in words[words.index("MAXLEN"):] if isinstance(word, int)), words
+                assert redis.run("XDELEX", key, "ACKED", "IDS", len(left), *left) == [1] * len(left), words
+                assert entry_ids(torc, key) == entry_ids(redis, key), words
+                break  # XDELEX has changed max-deleted-entry-id
+            assert ours == theirs and state(torc, key) == state(redis, key), words
         for source, target in ((redis, torc), (torc, redis)):
             target.run("RESTORE", "copy", 0, source.run("DUMP", key), "REPLACE")
             assert state(target, "copy") == state(source, key)
+
+
+def test_a_trim_reaches_its_limit_behind_pending_entries(sandbox, redis8):
+    """Redis stops in the node in which the trim would end without pending entries."""
+    for program, length in (None, 9), (redis8.server, 11):
+        server = sandbox.server(*OPTIONS, program=program).connect()
+        for number in range(1, 13):
+            server.run("XADD", "key", number, "f", 0)
+        server.run("XGROUP", "CREATE", "key", "g", 0)
+        server.run("XREADGROUP", "GROUP", "g", "a", "STREAMS", "key", ">")
+        server.run("XACK", "key", "g", 1, *range(5, 13))
+        assert server.run("XTRIM", "key", "MAXLEN", 9, "ACKED") == 12 - length and server.run("XLEN", "key") == length
 
 
 def test_torc_follows_redis(sandbox, redis8, rng):
