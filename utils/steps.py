@@ -37,7 +37,7 @@ class Kind(enum.Enum):
 
 # Beyond these bounds, the memory or the disk would run short before the cores.
 AT_ONCE = {Kind.WAITS: min(2 * CORES + 1, 16), Kind.BUSY: min(CORES, 6), Kind.ALONE: 1}
-# A step of `make test-full` that waits uses about a sixth of a core, and a busy one half of a core. Those of `make test` use more.
+# `make test-full` reaches these only while the cores have idle time.
 AT_ONCE_FULL = {**AT_ONCE, Kind.WAITS: min(4 * CORES, 16), Kind.BUSY: min(CORES + 1, 6)}
 
 
