@@ -15,8 +15,11 @@ FOREVER_US = 600_000_000
 def walks_held(server: Server) -> Iterator[None]:
     """A snapshot that begins in the block stops after its first key, until the block ends."""
     server.run("CONFIG", "SET", "rdb-key-save-delay", FOREVER_US)
-    yield
-    server.run("CONFIG", "SET", "rdb-key-save-delay", 0)
+    try:
+        yield
+    finally:  # or the server could not stop
+        if server.is_running():
+            server.run("CONFIG", "SET", "rdb-key-save-delay", 0)
 
 
 def freeze(case: Case) -> Dataset:

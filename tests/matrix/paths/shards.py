@@ -16,6 +16,7 @@ from . import walks_held
 
 TAGS = {"one": ("b", "c", "f"), "two": ("a", "d", "e")}
 MOVE_S = 1.5  # the bandwidth makes a move last about so long
+SERVING_BYTES = 1 << 20  # for a source that also serves a proxy, a replica and a snapshot
 SCRIPT = """local at = 1
             while at <= #ARGV do
                 local count = tonumber(ARGV[at])
@@ -42,7 +43,7 @@ class UndoneClient(Client):
             raise Fault("a script on %s is not undone: %s" % (key.decode(), reply))
 
 
-def deploy(case: Case, source: str, target: str) -> ManagedGroup:
+def deploy(case: Case, source: str, target: str, buffer_bytes: int = 0) -> ManagedGroup:
     """Fills the source, and returns the target. Only that has a replica."""
     login = case.login("operator")
     deployment = Deployment(case.sandbox, {name: 1 + (name == target) for name in TAGS}, sentinels=1, use_ctl=True, tolerant=True,
@@ -51,7 +52,7 @@ def deploy(case: Case, source: str, target: str) -> ManagedGroup:
     case.servers += deployment.start(replicate=False).servers
     for server in case.servers:
         groups.set_compression_period(server)
-    case.fill(deployment.primary(source), TAGS[source])
+    case.fill(deployment.primary(source), TAGS[source], buffer_bytes)
     case.writer = lambda: case.client(deployment.proxy)
     case.proxy = deployment.proxy
     return ManagedGroup(deployment, target)
@@ -92,7 +93,7 @@ def pin_move(case: Case) -> Group:
 
 def undone_script(case: Case) -> Group:
     """The data stays where it is. Scripts change, rename, replace and delete each key, also during a snapshot."""
-    group = deploy(case, "two", "two")
+    group = deploy(case, "two", "two", SERVING_BYTES)
     case.define_indexes(group.deployment.primary("one"))
     if Condition.COMPRESSED in case.conditions:  # the replica got the strings before it had a maxmemory
         case.compress(group.settle().replica)
