@@ -173,7 +173,8 @@ def test_writes_without_a_reply_fail_or_run_twice(sandbox, network):
     witness.psubscribe("socket.io#*")
     assert witness.get_message(timeout=TIMEOUT_S)
     keys, rq = [library.name + ":unanswered" for library in programs.libraries], programs.queues["rq"]
-    with programs.tap.silencing("requests", b'lpush.*"task": "record"', b'lpush.*"class":"Record"', b"rpush.*rq:queue:", b'"number"',
+    sidekiq = b"sadd\r\n.6\r\nqueues"  # the first command of its pipeline: after any reply, redis-rb repeats nothing
+    with programs.tap.silencing("requests", b'lpush.*"task": "record"', sidekiq, b"rpush.*rq:queue:", b'"number"',
                                 b"publish.*socket.io#", b"hset.*rq:worker:.*busy", *(b"incr.*" + key.encode() for key in keys)):
         arrivals = programs.add_one()
         for library in programs.libraries:
