@@ -145,7 +145,8 @@ def test_values_of_each_type_are_repaired_and_nothing_else_changes(sandbox, layo
     digest, changes = server.run("DEBUG", "DIGEST"), field(server, "rdb_changes_since_last_save")
     lose_file(server)
     count = field(server, "disk_keys")
-    with servers[abs(index - 1)].paused():  # its neighbour: a repair during the read would only put the save off
+    repairer = servers[index - 1] if index else servers[1]
+    with repairer.paused():  # a repair during the read would postpone the save instead of failing it
         assert not saves(server)
     wait_for_repairs(server, count)
     assert field(server, "rdb_changes_since_last_save") == changes

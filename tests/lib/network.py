@@ -78,7 +78,8 @@ class Machine:
         self.sandbox, self.number, self.address, self.cable = sandbox, number, ADDRESS % number, "cable%d" % number
         self.neighbours = {}  # machine -> the hardware address that gets its packets
         self.holder = sandbox.spawn("machine", "unshare", "--net", "sleep", "infinity")
-        self.namespace = os.open(os.devnull, os.O_RDONLY)  # finds its daemons also after an interrupt has ended the idle process
+        # plug_in() points this descriptor at the namespace, so pids() still works after an interrupt has ended the holder.
+        self.namespace = os.open(os.devnull, os.O_RDONLY)
         sandbox.on_close(os.close, self.namespace)
         self.plug_in()
 
