@@ -441,7 +441,7 @@ test-ci:
 	@utils/test-all --ci $(STEPS)
 
 .PHONY: test-full
-test-full: ## all the other tests: release build, sanitizers, more seeds, an hour or more on two cores
+test-full: ## all the other tests: release build, sanitizers, more seeds; an hour or more
 	@deps/install build test lint fuzz applications browser docs arm64
 	@$(if $(REFERENCE_CC),WERROR=yes) utils/test-all --full $(STEPS)
 
