@@ -39,7 +39,8 @@ struct rdb_receiver {
     struct rdb_sink sink;
     struct rdb_records records;
     uint64_t keys, used_mem;
-    int64_t delay_until_us;
+    int64_t rest_until_us;
+    struct io_timer rest;
     bool ended;
     struct stream_point point;
     enum rdb_cause cause;
@@ -98,6 +99,10 @@ static bool sink_function(void *owner, struct slice library, struct rdb_in *in) 
 
 /* --- create and destroy --- */
 
+static void rested(struct io_timer *timer) {
+    /* The timer only wakes the loop. */
+}
+
 struct rdb_receiver *rdb_receiver_create(const struct rdb_receiver_conf *conf) {
     struct rdb_receiver *r = mem_zalloc(sizeof(*r));
     r->conf = *conf;
@@ -112,11 +117,13 @@ struct rdb_receiver *rdb_receiver_create(const struct rdb_receiver_conf *conf) {
                                 .aux = sink_aux,
                                 .function = sink_function,
                                 .translator = &search_redis_translator};
+    io_timer_init(&r->rest, rested);
     rdb_records_init(&r->records, &r->rules, &r->sink);
     return r;
 }
 
 void rdb_receiver_destroy(struct rdb_receiver **r) {
+    io_timer_cancel((*r)->conf.io, &(*r)->rest);
     rdb_records_deinit(&(*r)->records);
     if ((*r)->shadow) shadow_discard(&(*r)->shadow);
     buf_deinit(&(*r)->window);
@@ -166,9 +173,13 @@ static enum rdb_receiver_state finish(struct rdb_receiver *r) {
     return RDB_RECEIVER_FAILED;
 }
 
-enum rdb_receiver_state rdb_receiver_step(struct rdb_receiver *r, int64_t now_us) {
+bool rdb_receiver_rests(const struct rdb_receiver *r) {
+    return io_now_us(r->conf.io) < r->rest_until_us;
+}
+
+enum rdb_receiver_state rdb_receiver_step(struct rdb_receiver *r) {
     if (r->ended) return r->error[0] ? RDB_RECEIVER_FAILED : RDB_RECEIVER_DONE;
-    if (now_us < r->delay_until_us) return RDB_RECEIVER_MORE;
+    if (rdb_receiver_rests(r)) return RDB_RECEIVER_MORE;
     if (unread(r) < r->wanted) return RDB_RECEIVER_STARVED;
     struct rdb_in in;
     rdb_in_init(&in, (struct slice){r->window.ptr + r->read, unread(r)}, RDB_ENDLESS);
@@ -178,7 +189,10 @@ enum rdb_receiver_state rdb_receiver_step(struct rdb_receiver *r, int64_t now_us
     r->read = (size_t)((const char *)in.at - r->window.ptr);
     must(r->read <= r->window.len);
     r->wanted = 1;
-    if (slowed && r->keys != keys) r->delay_until_us = now_us + *r->conf.key_delay_us;
+    if (slowed && r->keys != keys) {
+        r->rest_until_us = io_now_us(r->conf.io) + *r->conf.key_delay_us;
+        io_timer_set(r->conf.io, &r->rest, r->rest_until_us);
+    }
     if (status == RDB_DONE) return finish(r);
     update_checksum(r, r->read);
     if (status == RDB_AGAIN) return RDB_RECEIVER_MORE;

@@ -9,6 +9,7 @@
 
 #include "common/base/log.h"
 #include "common/base/slice.h"
+#include "common/io/io.h"
 #include "server/keyspace/background/shadow.h"
 #include "server/persist/files/stream_point.h"
 #include "server/rdb/rdb_in.h"
@@ -16,10 +17,11 @@
 struct rdb_receiver;
 
 struct rdb_receiver_conf {
-    struct keyspace *keyspace; /* borrowed, as is the next */
+    struct keyspace *keyspace; /* borrowed, as are the next two */
+    struct io *io;
     struct logger *log;
     bool checksum;           /* verify the checksum */
-    const int *key_delay_us; /* borrowed; for tests: a delay after each key */
+    const int *key_delay_us; /* borrowed; for tests: a rest after each key */
 };
 
 enum rdb_receiver_state { RDB_RECEIVER_MORE, RDB_RECEIVER_STARVED, RDB_RECEIVER_DONE, RDB_RECEIVER_FAILED };
@@ -29,7 +31,9 @@ void rdb_receiver_destroy(struct rdb_receiver **r);
 void rdb_receiver_add(struct rdb_receiver *r, const char *bytes, size_t len);
 bool rdb_receiver_is_full(const struct rdb_receiver *r);
 /* Does one slice of work. RDB_RECEIVER_STARVED means that more input is needed. */
-enum rdb_receiver_state rdb_receiver_step(struct rdb_receiver *r, int64_t now_us);
+enum rdb_receiver_state rdb_receiver_step(struct rdb_receiver *r);
+/* Whether key-load-delay holds the next step back. A timer wakes the loop at the end of the rest. */
+bool rdb_receiver_rests(const struct rdb_receiver *r);
 const char *rdb_receiver_error(const struct rdb_receiver *r);
 /* RDB_DAMAGED, unless a sound snapshot was refused. */
 enum rdb_cause rdb_receiver_cause(const struct rdb_receiver *r);

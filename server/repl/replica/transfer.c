@@ -197,9 +197,9 @@ static void check_mark(struct transfer *t) {
         fail(t, "the mark behind the snapshot is another one than before it");
 }
 
-enum transfer_state transfer_step(struct transfer *t, int64_t now_us) {
+enum transfer_state transfer_step(struct transfer *t) {
     if (!t->read && t->error[0] == 0) {
-        switch (rdb_receiver_step(t->receiver, now_us)) {
+        switch (rdb_receiver_step(t->receiver)) {
         case RDB_RECEIVER_MORE: return TRANSFER_MORE;
         case RDB_RECEIVER_STARVED:
             if (receiver_has_all(t)) fail(t, "the snapshot is not whole");

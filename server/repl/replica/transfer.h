@@ -42,6 +42,6 @@ void transfer_begin_spool(struct transfer *t, struct file_queue_conf conf, const
 bool transfer_spool_has_work(const struct transfer *t);
 void transfer_spool_turn(struct transfer *t);
 /* Parses the snapshot for one time slice. */
-enum transfer_state transfer_step(struct transfer *t, int64_t now_us);
+enum transfer_state transfer_step(struct transfer *t);
 
 #endif

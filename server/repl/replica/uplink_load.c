@@ -43,6 +43,7 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
     u->asked_us = io_now_us(parts->io); /* the ACK of the snapshot also answers earlier GETACKs */
     log_notice(parts->log, "Full resync from master: %s:%llu", u->id, (unsigned long long)offset);
     struct rdb_receiver_conf conf = {.keyspace = parts->keyspace,
+                                     .io = parts->io,
                                      .log = parts->log,
                                      .checksum = parts->persist->conf.rdb_checksum,
                                      .key_delay_us = &parts->persist->conf.key_load_delay_us};
@@ -305,8 +306,9 @@ static void complete_load(struct uplink *u) {
 static void load(struct uplink *u, int64_t until_us) {
     enum transfer_state state;
     do {
-        state = transfer_step(&u->transfer, io_now_refresh(u->parts.io));
-    } while (state == TRANSFER_MORE && io_now_us(u->parts.io) < until_us &&
+        state = transfer_step(&u->transfer);
+    } while (state == TRANSFER_MORE && io_now_refresh(u->parts.io) < until_us &&
+             !rdb_receiver_rests(u->transfer.receiver) &&
              !budget_delays(u->parts.keyspace->budget, GROWTH_LOAD));
     u->attempt.progress = state;
     if (state == TRANSFER_FAILED)
@@ -366,8 +368,8 @@ bool uplink_load_has_work(const struct uplink *u) {
     if (uplink_old_data_has_work(u)) return true;
     if (u->state != UPLINK_LOADING) return can_send_leaves(u);
     if (has_received_all(u)) return merge_can_step(u->merge);
-    return u->discarded.failing || transfer_spool_has_work(&u->transfer) || can_load(u) ||
-           can_resume_reading(u);
+    return u->discarded.failing || transfer_spool_has_work(&u->transfer) ||
+           (can_load(u) && !rdb_receiver_rests(u->transfer.receiver)) || can_resume_reading(u);
 }
 
 bool uplink_load_waits_locally(const struct uplink *u) {

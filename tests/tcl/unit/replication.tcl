@@ -203,3 +203,16 @@ start_server [list tags {repl torc external:skip} overrides {save "" repl-diskle
         } {*} {cold:measures}
     }
 }
+
+start_server [list tags {repl torc external:skip} overrides {save "" repl-diskless-sync-delay 0}] {
+    start_server {overrides {save "" key-load-delay 250000}} {
+        test "A replica sleeps during key-load-delay" {
+            r -1 debug populate 4
+            set before [expr {[s used_cpu_user] + [s used_cpu_sys]}]
+            r replicaof 127.0.0.1 [srv -1 port]
+            wait_for_sync [srv 0 client]
+            assert_lessthan [expr {[s used_cpu_user] + [s used_cpu_sys] - $before}] 0.2
+            r dbsize
+        } {4} {timing}
+    }
+}
