@@ -21,9 +21,10 @@ static bool has_differences(const struct apply *a) {
     return false;
 }
 
-/* Other machines may be starting, and the last steps of a creation take a moment to show. */
+/* Other machines may be starting, and the last steps of a creation take a moment to show. A restarted
+ * sentinel may show later passwords only now: the next step of `up` then refuses or resets them. */
 static bool may_pass(const struct apply *a) {
-    if (a->has_silent_member) return true;
+    if (a->has_silent_member || applied_files_has_later_passwords(&a->applied, a->d)) return true;
     return a->step_count &&
            (a->applied.text.len == 0 || applied_files_age_of(&a->applied, a->d) == AGE_LATEST);
 }
