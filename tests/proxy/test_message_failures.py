@@ -397,14 +397,18 @@ def test_no_file_gets_a_message_and_no_message_waits_for_a_file(sandbox):
         wait_until(lambda: not any(s.info("persistence")["aof_buffer_length"] for s in deployment.servers), "the files have all records")
         return [b"".join(path.read_bytes() for path in server.folder.rglob("*.aof")) for server in deployment.servers]
 
+    def count_records():
+        """Without the receipts' horizon, which each server writes once, on a timer."""
+        return [contents.count(b"PING") - contents.count(b"torc-run H") for contents in files()]
+
     publish()
-    records = [contents.count(b"PING") for contents in files()]
+    records = count_records()
     for server in deployment.servers:
         server.run("DEBUG", "AOF-FLUSH-SLEEP", 600000000)
     publish()
     for server in deployment.servers:
         server.run("DEBUG", "AOF-FLUSH-SLEEP", 0)
-    assert [contents.count(b"PING") for contents in files()] == records
+    assert count_records() == records
     publisher.run("EVAL", CALL, 2, ONE, TWO, "PUBLISH", "news", "secret")
     assert not any(b"secret" in contents for contents in files())
 
