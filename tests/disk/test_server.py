@@ -296,6 +296,26 @@ def test_old_values_of_a_snapshot_cost_no_key(sandbox, rng, policy):
     assert all(client.get(n) == value(n) * 20 for n in range(1400))
 
 
+@pytest.mark.parametrize("policy", ["allkeys-lru", "noeviction"])
+def test_reads_of_a_slow_snapshot_keep_no_segment_from_the_cleaner(sandbox, rng, policy):
+    """The snapshot reads more old values ahead than the file has segments."""
+    server = sandbox.server(*SMALL, "--disk-segment-bytes", MB, "--maxdisk", "42mb", "--maxmemory-policy", policy,
+                            "--rdb-key-save-delay", 3000, "--save", "")
+    client = server.client()
+    for n in range(1400):
+        client.set(n, value(n) * 20)
+    client.bgsave()
+    pipeline = client.pipeline(transaction=False)
+    for n in rng.sample(range(1400), 1400):
+        if len(pipeline.set(n, value(n, 1) * 20)) == 20:
+            pipeline.execute()
+    assert all(client.get(n) == value(n, 1) * 20 for n in range(1400))
+    wait_until(lambda: not field(client, "rdb_bgsave_in_progress"), "the snapshot has ended")
+    server.kill()
+    client = server.start().client()
+    assert all(client.get(n) == value(n) * 20 for n in range(1400))
+
+
 @pytest.mark.parametrize("flushes", [False, True])
 def test_stalled_snapshot_gives_its_space_to_writers(sandbox, flushes):
     server = sandbox.server(*SMALL, "--maxdisk", "42mb", "--rdb-key-save-delay", 1000000000, "--save", "")

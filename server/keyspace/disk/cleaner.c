@@ -29,7 +29,8 @@ static bool wants_space(const struct segments *f) {
            f->record_bytes > 2 * live + (uint64_t)DEAD_SEGMENTS * f->segment_bytes;
 }
 
-/* What cleaning it would gain; 0: too little. */
+/* What cleaning it would gain; 0: too little. A segment with readers ranks last: a slow snapshot can scan it
+ * for long, so cleaning it would use the cleaner's indexes without freeing one. */
 static uint64_t gain_of(const struct segment *s, bool is_space_wanted, bool may_shrink) {
     const struct segments *f = s->file;
     uint32_t live = cold_live_bytes(&s->use);
@@ -37,7 +38,8 @@ static uint64_t gain_of(const struct segment *s, bool is_space_wanted, bool may_
     if (live == 0 || rests || s->state == SEGMENT_OPEN) return 0;
     if (s->index >= f->limit) return may_shrink ? (uint64_t)f->segment_bytes + s->index : 0;
     bool is_sparse = live <= s->length - s->length / GAIN_SHARE;
-    return is_space_wanted && is_sparse && s->state == SEGMENT_STORED ? s->length - live : 0;
+    if (!is_space_wanted || !is_sparse || s->state != SEGMENT_STORED) return 0;
+    return (s->length - live) / (s->readers ? GAIN_SHARE : 1);
 }
 
 /* A scan empties whole segments for a while. They stay while at most half of the file is dead. */

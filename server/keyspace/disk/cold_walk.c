@@ -19,7 +19,7 @@
 #define DEFERRED_EXTRA 64   /* its share of the map */
 
 struct deferred {
-    struct link link;
+    struct link link;   /* in no list once a reading has it */
     struct entry *cold; /* owned */
     int db_index;
     uint32_t held_bytes;
@@ -40,7 +40,7 @@ struct cold_walk {
     struct segment_scan *scan, *next_scan;
     uint32_t index, end; /* of the segments that are still to be read */
     struct link deferred;
-    struct map by_place;               /* of those */
+    struct map by_place;               /* of those, and of the readings that have arrived */
     size_t deferred_bytes, held_bytes; /* their memory, and their records; both include the readings */
     struct link readings, arrived;
     size_t read_count, read_bytes;
@@ -64,11 +64,18 @@ static void free_deferred(struct cold_walk *cw, struct deferred *key) {
     mem_free(key);
 }
 
+/* A slow walk may visit the value much later. The cleaner must be able to free its segment meanwhile. */
+static void make_movable(struct reading *r) {
+    map_put(&r->walk->by_place, PLACE_KEY(r->read.whole.place), r->deferred);
+    record_read_release_segment(&r->read.whole);
+}
+
 static void on_read(struct record_read *read) {
     struct reading *r = LIST_OWNER(read, struct reading, read.whole);
     if (r->walk) {
         list_remove(&r->link);
         list_append(&r->walk->arrived, &r->link);
+        if (read->error == NULL && r->read.assembly == NULL) make_movable(r);
         return;
     }
     value_read_end(&r->read);
@@ -176,6 +183,8 @@ static const char *visit_arrived(struct cold_walk *cw, size_t *budget, bool take
     cw->read_bytes -= r->read.whole.place.bytes;
     list_remove(&r->link);
     value_read_end(&r->read);
+    struct cold_place place = cold_place_of(key->cold);
+    map_remove(&cw->by_place, PLACE_KEY(place));
     free_deferred(cw, key);
     mem_free(r);
     begin_reads(cw);
@@ -203,9 +212,10 @@ static void next_segment(struct cold_walk *cw) {
 
 /* The tables of a shadow, and those made since the walk began, have only keys that count as visited. */
 static void visit_record(struct cold_walk *cw, struct slice record, struct cold_place place) {
-    struct deferred *deferred = cw->by_place.count ? map_remove(&cw->by_place, PLACE_KEY(place)) : NULL;
+    struct deferred *deferred = cw->by_place.count ? map_get(&cw->by_place, PLACE_KEY(place)) : NULL;
     struct located key;
-    if (deferred) {
+    if (deferred && !list_empty(&deferred->link)) {
+        map_remove(&cw->by_place, PLACE_KEY(place));
         if (visit_value(cw, deferred->db_index, deferred->cold, record)) free_deferred(cw, deferred);
         return;
     }

@@ -9,7 +9,7 @@
 static void allocate(struct record_read *r, size_t bytes) {
     r->buffer = mem_alloc(bytes);
     r->buffer_bytes = bytes;
-    segments_book(segment_of(r->place)->file, (int64_t)bytes);
+    segments_book(r->file, (int64_t)bytes);
 }
 
 /* Returns the offset in the file of the blocks that `part` is for. */
@@ -37,7 +37,7 @@ static void submit_queued(struct segments *f);
 
 static void on_read(struct io_file_op *op) {
     struct record_read *r = LIST_OWNER(op, struct record_read, op);
-    struct segments *f = segment_of(r->place)->file;
+    struct segments *f = r->file;
     list_remove(&r->link);
     f->read_count--;
     f->read_bytes -= r->buffer_bytes;
@@ -62,7 +62,7 @@ static void submit_queued(struct segments *f) {
 /* Returns true if the record was still in memory. */
 static bool prepare(struct record_read *r, struct cold_place place) {
     struct segment *s = segment_of(place);
-    *r = (struct record_read){.place = place};
+    *r = (struct record_read){.place = place, .file = s->file, .holds_segment = true};
     list_init(&r->link);
     s->readers++;
     if (s->buffer == NULL) return false;
@@ -90,12 +90,16 @@ void record_read_blocking(struct record_read *r, struct cold_place place) {
     verify(r, got < 0 ? (int)-got : (size_t)got < r->part.iov_len ? EIO : 0);
 }
 
+void record_read_release_segment(struct record_read *r) {
+    if (r->holds_segment) segment_of(r->place)->readers--;
+    r->holds_segment = false;
+}
+
 void record_read_end(struct record_read *r) {
-    struct segment *s = segment_of(r->place);
     list_remove(&r->link);
     mem_free_sized(r->buffer, r->buffer_bytes);
-    segments_book(s->file, -(int64_t)r->buffer_bytes);
-    s->readers--;
+    segments_book(r->file, -(int64_t)r->buffer_bytes);
+    record_read_release_segment(r);
 }
 
 int64_t record_reads_age_us(const struct segments *f) {

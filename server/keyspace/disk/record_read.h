@@ -11,6 +11,8 @@
 struct record_read {
     struct link link; /* the owner's from `done` on */
     struct cold_place place;
+    struct segments *file;
+    bool holds_segment; /* otherwise the segment of `place` may be gone */
     void (*done)(struct record_read *read);
     struct slice record; /* valid from `done` until the end, if there is no error */
     const char *error;   /* a constant; NULL: none */
@@ -25,7 +27,9 @@ struct record_read {
  */
 void record_read_begin(struct record_read *read, struct cold_place place,
                        void (*done)(struct record_read *read));
-/* After `done`. The segment stays until then. */
+/* After `done`: lets the segment go, and keeps the record in memory. */
+void record_read_release_segment(struct record_read *read);
+/* After `done`. The segment stays until then, unless it was released. */
 void record_read_end(struct record_read *read);
 /* The same as `begin`, but it blocks until the record is there. */
 void record_read_blocking(struct record_read *read, struct cold_place place);
