@@ -324,3 +324,21 @@ def test_a_silent_replica_does_not_take_its_primary_past_the_smallest_container(
         wait_until(lambda: primary.info("replication")["slave0"]["lag"] > 4, "the replica counts as silent")
         values.write(writer, 0, 64 * MB // values.size)
         assert primary.info("replication")["connected_slaves"] == 0
+
+
+def test_a_slow_disk_does_not_take_a_replica_past_the_smallest_container(sandbox, rng):
+    containers = Containers(sandbox, 32)
+    primary, replica = sandbox.server(), containers.server("--appendonly", "yes", "--auto-aof-rewrite-percentage", 0)
+    values = Values(rng, "random", containers.room_bytes)
+    count = fill(primary, values, 0, containers.room_bytes - 2 * MB)
+    catch_up(replica, primary)
+    replica.run("DEBUG", "AOF-FLUSH-SLEEP", 100_000)
+    writer = primary.connect()
+    with containers.survive("a burst of writes"):
+        with replica.paused():
+            for _ in range(32 * MB // PAGE_BYTES):
+                writer.run("SET", "key:0", rng.randbytes(PAGE_BYTES))
+        catch_up(replica, primary)
+    assert primary.info("stats")["sync_full"] == 1
+    restart(replica, count)
+    assert replica.client().get("key:0") == primary.client().get("key:0")

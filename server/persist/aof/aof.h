@@ -192,6 +192,8 @@ void aof_load_again(struct aof *a);
 /* The stream that replicas follow went on without a change of data: after a crash it goes on behind that,
  * too. */
 void aof_note_point(struct aof *a);
+/* Whether a replica should apply no more of its stream for the moment, because its disk is behind. */
+bool aof_delays_stream(const struct aof *a);
 /* At the end of each turn, before replies are sent. */
 void aof_turn(struct aof *a);
 /* Writes what is left and closes; to be called in each turn until it returns true. What the disk refuses is

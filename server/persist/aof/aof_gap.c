@@ -1,5 +1,5 @@
-/* Bounds what a replica keeps in memory for a disk that hangs or fails. A primary makes its writers wait
- * instead. A replica cannot, and its primary may need its acknowledgements.
+/* Bounds what a replica keeps in memory for a disk that is slow, hangs or fails. A primary makes its writers
+ * wait. A replica lets its stream wait only briefly, because its primary may need its acknowledgements.
  *
  *      too much has waited for too long ─► the gap: nothing is journaled ─► the disk has ended its operations
  *                                                                        ─► a new base is made from memory
@@ -7,8 +7,17 @@
  * The old files stay valid until then. They end where the gap begins, and record that stream position. */
 #include "common/base/panic.h"
 #include "common/failover/disk_wait.h"
+#include "server/memory/budget/rules.h"
 #include "server/persist/aof/aof_int.h"
 #include "server/persist/persist.h"
+
+#define OPEN_SHARE 32 /* of the machine; the journal's two buffers can take five times as much */
+
+bool aof_delays_stream(const struct aof *a) {
+    return a->state == AOF_ON && a->gap.open_us &&
+           a->journal.open.len > budget_machine_part(a->parts.keyspace->budget, OPEN_SHARE) &&
+           (io_now_us(a->parts.io) - a->gap.open_us) / 1000 < DISK_SUSPECT_MS;
+}
 
 /* A short stall may use the memory that the machine can spare, because a rewrite would cost more. */
 static bool too_much_waits(struct aof *a) {

@@ -302,7 +302,7 @@ static void apply_stream(struct uplink *u, int64_t budget_us) {
     a->id_changed = false;
     if (io_stream_recv_paused(&u->connection->stream)) {
         if (stream->applied != applied) u->heard_us = io_now_us(u->parts.io); /* the primary is not silent */
-        if (stream->backlog.end - a->taken <= AHEAD_MAX / 2 && !uplink_is_full(u))
+        if (stream->backlog.end - a->taken <= uplink_ahead_max(u) / 2 && !uplink_is_full(u))
             io_stream_recv_resume(&u->connection->stream);
     }
     if (unlikely(a->error.stops)) {
@@ -317,9 +317,9 @@ static void apply_stream(struct uplink *u, int64_t budget_us) {
     }
 }
 
-/* The data stands still until the file of the full sync is taken. */
+/* The data stands still until the file of the full sync is taken, and while the journal has no room. */
 static bool may_apply(const struct uplink *u) {
-    return likely(!u->parts.persist->synced.is_offered);
+    return likely(!u->parts.persist->synced.is_offered) && !aof_delays_stream(u->parts.aof);
 }
 
 void uplink_turn(struct uplink *u, int64_t budget_us) {

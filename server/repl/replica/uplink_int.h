@@ -83,7 +83,7 @@ void uplink_flush(struct connection *c);
 /* --- uplink_queue.c --- */
 
 /* The connection stops reading while more than this of the stream waits to be parsed. */
-#define AHEAD_MAX ((uint64_t)8 << 20)
+uint64_t uplink_ahead_max(const struct uplink *u);
 
 /* Takes bytes of the stream while LOADING or UP. */
 void uplink_add_stream(void *uplink, struct slice bytes);

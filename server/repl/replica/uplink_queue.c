@@ -5,10 +5,12 @@
  *
  * What the file cannot take waits in the queue's memory, which counts as that of the backlog.
  * Queued bytes are not acknowledged, and end with the link like all that was not applied. */
-#include "server/memory/budget/budget.h"
+#include "server/memory/budget/rules.h"
 #include "server/repl/replica/uplink_int.h"
 #include <sys/param.h>
 
+#define AHEAD_BYTES      ((size_t)8 << 20)
+#define AHEAD_SHARE      32                /* of a small container */
 #define MEMORY_BYTES_MAX ((size_t)1 << 20) /* on each side of the file */
 #define STALL_US         250000
 
@@ -65,6 +67,10 @@ static uint64_t unparsed_bytes(const struct uplink *u) {
     return u->parts.stream->backlog.end - u->parts.apply->taken;
 }
 
+uint64_t uplink_ahead_max(const struct uplink *u) {
+    return MIN(AHEAD_BYTES, budget_machine_part(u->parts.keyspace->budget, AHEAD_SHARE));
+}
+
 bool uplink_queue_takes_more(const struct uplink *u) {
     return !file_queue_is_full(u->queue) && file_queue_busy_us(u->queue) < STALL_US;
 }
@@ -73,7 +79,7 @@ bool uplink_queue_takes_more(const struct uplink *u) {
  * bytes, and the primary's writers may wait for that snapshot. */
 bool uplink_is_full(const struct uplink *u) {
     bool is_congested = u->queue_memory > MEMORY_BYTES_MAX;
-    if (u->state == UPLINK_UP) return u->queue ? is_congested : unparsed_bytes(u) > AHEAD_MAX;
+    if (u->state == UPLINK_UP) return u->queue ? is_congested : unparsed_bytes(u) > uplink_ahead_max(u);
     if (is_congested && (uplink_queue_takes_more(u) || uplink_sync_buffer_is_full(u))) return true;
     if (u->state != UPLINK_LOADING) return false;
     return transfer_is_full(&u->transfer) || (u->transfer.ended && uplink_sync_buffer_is_full(u));
