@@ -71,14 +71,14 @@ static void compare_user(struct apply *a, const struct layout_process *p, struct
     for (size_t i = 0; i < lines.count; i++)
         users_import(&users, text_slice(&lines.items[i]));
     const struct acl_user *user = users_find(&users, SLICE("default"));
-    size_t accepted = 0;
-    for (size_t i = 0; user && !user->any_password && i < wanted->count; i++)
+    size_t accepted = 0, count = deployment_distinct_passwords(wanted);
+    for (size_t i = 0; user && !user->any_password && i < count; i++)
         accepted += acl_user_accepts(user, text_slice(&wanted->items[i]));
     if (user == NULL)
         plan_note(&a->obstacles, "The %s %s does not list its users: %s.", process_kind_name(p->kind),
                   ADDRESS_OF(p).text, a->link.why);
     a->is_open[p->kind] |= user && user->any_password && p->state == LAYOUT_STAYS;
-    out->lacks |= user && accepted < wanted->count;
+    out->lacks |= user && accepted < count;
     out->has_surplus |= user && user->passwords.count > accepted;
     users_clear(&users);
     texts_clear(&lines);
@@ -96,7 +96,10 @@ static void compare_proxy(struct apply *a, const struct layout_process *p, struc
         plan_note(&a->obstacles, "The proxy %s takes no second password until it is upgraded.",
                   ADDRESS_OF(p).text);
     a->is_open[p->kind] |= first.len == 0;
-    out->lacks |= accepted < wanted->count;
+    for (size_t i = 0; i < wanted->count; i++) {
+        struct slice password = text_slice(&wanted->items[i]);
+        out->lacks |= !slice_eq(password, buf_slice(&first)) && !slice_eq(password, buf_slice(&next));
+    }
     out->has_surplus |= present > accepted;
     buf_deinit(&first);
     buf_deinit(&next);

@@ -304,6 +304,12 @@ bool deployment_read_passwords(const char *path, struct texts *passwords, struct
     return is_read && fault == NULL;
 }
 
+size_t deployment_distinct_passwords(const struct texts *passwords) {
+    bool repeats =
+        passwords->count == 2 && slice_eq(text_slice(&passwords->items[0]), text_slice(&passwords->items[1]));
+    return passwords->count - repeats;
+}
+
 static bool read_passwords(struct reader *r, const yaml_node_t *node, const char *key,
                            enum process_kind kind) {
     if (node == NULL) return true;

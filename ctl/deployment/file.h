@@ -107,6 +107,8 @@ void deployment_deinit(struct deployment *d);
 bool deployment_read_trusted(const char *path, struct buf *text, struct buf *error);
 /* Adds the one or two lines of a password file. On failure, appends the reason to *error. */
 bool deployment_read_passwords(const char *path, struct texts *passwords, struct buf *error);
+/* How many of those lines, from the first, are different passwords. The second may repeat the first. */
+size_t deployment_distinct_passwords(const struct texts *passwords);
 /* The command of torc-ctl that starts the deployment's processes. */
 static inline const char *deployment_command(const struct deployment *d) {
     return d->is_attachment ? "attach" : "up";

@@ -25,12 +25,12 @@ static struct change change_of(struct machine *m, const struct layout_process *p
     machine_process(m, p->kind, p->port, &change.local);
     change.exists = stored_passwords_read(&stored, m->ctl->link.io, change.local.folder, p->kind);
     const struct acl_user *user = stored.users.list[0];
-    size_t accepted = 0;
-    for (size_t i = 0; i < wanted->count; i++)
+    size_t accepted = 0, count = deployment_distinct_passwords(wanted);
+    for (size_t i = 0; i < count; i++)
         accepted += acl_user_accepts(user, text_slice(&wanted->items[i]));
     change.was_at_run_time = stored.has_changed_at_run_time;
     change.was_open = change.exists && user->any_password;
-    change.gains = !user->any_password && (accepted < wanted->count || wanted->count == 0);
+    change.gains = !user->any_password && (accepted < count || count == 0);
     change.rejects_all = change.gains && accepted == 0;
     change.loses = user->passwords.count > accepted;
     change.is_running = change.exists && m->runner->is_running(m, &change.local);

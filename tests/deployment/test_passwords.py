@@ -72,6 +72,21 @@ def test_each_edit_takes_effect_after_any_other(sandbox):
         used.add(password)
 
 
+def test_a_repeated_line_hides_no_other_password(sandbox):
+    def apply(*lines):
+        (sandbox.folder / "password").write_text("\n".join(lines))
+        d[0].ctl("--yes", "apply")
+        for kind in "server", "sentinel", "proxy":
+            assert {word for word in ("first", "second", "third") if accepts(d[0], kind, word)} == set(lines), kind
+
+    d = start(sandbox, password="first")
+    d.password = "second"
+    apply("second", "second")
+    d[0].client(d.settings["ports"]["server"]).execute_command("ACL", "SETUSER", "default", ">first")  # as after an interrupted apply
+    apply("second", "second")
+    apply("second", "third")
+
+
 @pytest.mark.parametrize("old", [None, "old"])
 def test_one_machine_does_not_restart_with_another_password(sandbox, old):
     d = start(sandbox, machines=3, password=old)
