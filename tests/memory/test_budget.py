@@ -11,7 +11,8 @@ def test_a_snapshot_evicts_nothing_when_cold_keys_fill_the_memory(sandbox, rng):
         client.delete(*client.scan(count=100)[1])
         wait_until(lambda: client.info("memory")["disk_keys"] == client.dbsize(), "all values have left")
         memory = client.info("memory")
-        if memory["used_memory"] - memory["mem_not_counted_for_evict"] < memory["maxmemory"] - 24000:  # room for the snapshot's own structs
+        # mem_not_counted_for_evict can include a client's freed buffer until the next tick.
+        if memory["used_memory"] - memory["disk_buffer_bytes"] < memory["maxmemory"] - 24000:  # room for the snapshot's own structs
             break
     keys = client.dbsize()
     client.pipeline(transaction=False).bgsave().ping().ping().execute()
