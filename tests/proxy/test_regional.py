@@ -179,6 +179,7 @@ def test_a_late_increment_creates_no_key_without_its_ttl(sandbox, count, end):
     if end == "restart":
         server.run("SAVE")
         server.restart()
+        wait_until(lambda: replies(second, [("GET", "plain")]) == [None], "the proxy reaches the server again")
     second.run("WAIT", 0, 0)
     if end != "expiry":
         assert server.run("TTL", "n:a") > 0
