@@ -11,11 +11,14 @@
 #include "server/persist/aof/aof_int.h"
 #include "server/persist/persist.h"
 
-#define OPEN_SHARE 32 /* of the machine; the journal's two buffers can take five times as much */
+#define OPEN_SHARE  32 /* of the machine: the open group may always have that much, */
+#define SPARE_SHARE 4  /* or this share of the spare memory, because its buffer grows by doubling */
 
 bool aof_delays_stream(const struct aof *a) {
-    return a->state == AOF_ON && a->gap.open_us &&
-           a->journal.open.len > budget_machine_part(a->parts.keyspace->budget, OPEN_SHARE) &&
+    const struct memory_budget *b = a->parts.keyspace->budget;
+    size_t bytes = a->journal.open.len;
+    return a->state == AOF_ON && a->gap.open_us && bytes > budget_machine_part(b, OPEN_SHARE) &&
+           bytes > budget_spare_bytes(b, 0) / SPARE_SHARE &&
            (io_now_us(a->parts.io) - a->gap.open_us) / 1000 < DISK_SUSPECT_MS;
 }
 
