@@ -122,6 +122,11 @@ size_t budget_resident_spare_bytes(const struct memory_budget *b, size_t reply_b
                        resident_bytes + b->machine_bytes / RESERVE_SHARE / (with_reserve ? 2 : 1));
 }
 
+bool budget_machine_can_take(const struct memory_budget *b, size_t bytes) {
+    size_t reserve_bytes = b->machine_bytes - fits_machine_resident(b->machine_bytes);
+    return b->measure_resident == NULL || bytes <= spare_bytes(b, 0, b->measure_resident() + reserve_bytes);
+}
+
 /* --- allowances beside the data --- */
 
 size_t budget_assured_working_room(const struct memory_budget *b) {

@@ -48,6 +48,8 @@ size_t budget_spare_bytes(const struct memory_budget *b, size_t reply_bytes);
  * `with_reserve` adds half of the memory that otherwise stays free. */
 size_t budget_resident_spare_bytes(const struct memory_budget *b, size_t reply_bytes, size_t resident_bytes,
                                    bool with_reserve);
+/* Whether the process's resident memory can grow by `bytes`. This asks the kernel, so it is not cheap. */
+bool budget_machine_can_take(const struct memory_budget *b, size_t bytes);
 
 /* --- allowances beside the data --- */
 

@@ -1,6 +1,7 @@
 /* Bounds what a replica keeps in memory for a disk that is slow, hangs or fails. A primary makes its writers
  * wait. A replica lets its stream wait only briefly, because its primary may need its acknowledgements.
  *
+ *      memory is about to run out       ─► the stream waits for the disk, up to DISK_SUSPECT_MS
  *      too much has waited for too long ─► the gap: nothing is journaled ─► the disk has ended its operations
  *                                                                        ─► a new base is made from memory
  *
@@ -11,15 +12,15 @@
 #include "server/persist/aof/aof_int.h"
 #include "server/persist/persist.h"
 
-#define OPEN_SHARE  32 /* of the machine: the open group may always have that much, */
-#define SPARE_SHARE 4  /* or this share of the spare memory, because its buffer grows by doubling */
+#define OPEN_SHARE 32 /* the open group may always take one part in so many of the machine's memory */
 
+/* The open group's buffer is copied when it grows. So the stream waits once that copy no longer fits. */
 bool aof_delays_stream(const struct aof *a) {
     const struct memory_budget *b = a->parts.keyspace->budget;
     size_t bytes = a->journal.open.len;
     return a->state == AOF_ON && a->gap.open_us && bytes > budget_machine_part(b, OPEN_SHARE) &&
-           bytes > budget_spare_bytes(b, 0) / SPARE_SHARE &&
-           (io_now_us(a->parts.io) - a->gap.open_us) / 1000 < DISK_SUSPECT_MS;
+           (io_now_us(a->parts.io) - a->gap.open_us) / 1000 < DISK_SUSPECT_MS &&
+           !budget_machine_can_take(b, bytes);
 }
 
 /* A short stall may use the memory that the machine can spare, because a rewrite would cost more. */
