@@ -4,8 +4,10 @@
 #     docker build -t torc:redis --target redis .     starts as Redis's and Valkey's official images do, and replaces them
 FROM debian:bookworm-slim AS build
 WORKDIR /src
+# It fetches the compiler, of which Debian has only older versions.
+COPY --from=mambaorg/micromamba:2 /bin/micromamba /usr/local/bin/
 COPY . .
-RUN apt-get update && apt-get install -y --no-install-recommends git make && make deb
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates git make && make deb
 
 FROM debian:bookworm-slim AS programs
 COPY --from=build /src/build/torc_*.deb /tmp/

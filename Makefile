@@ -16,17 +16,19 @@ ifeq ($(filter $(BUILD),$(BUILDS)),)
 $(error BUILD=$(BUILD): it is one of $(BUILDS))
 endif
 ifeq ($(origin CC),default)
-CC := $(or $(if $(filter fuzz,$(BUILD)),clang),$(if $(filter arm64,$(BUILD)),aarch64-linux-gnu-gcc),gcc)
+CC := $(or $(if $(filter fuzz,$(BUILD)),clang-22),$(if $(filter arm64,$(BUILD)),clang-22 --target=aarch64-linux-gnu),gcc)
 endif
-# What the programs will run on, e.g. x86_64-linux-gnu.
-TARGET := $(shell $(CC) -dumpmachine 2>/dev/null)
 PYTHON ?= python3
 PREFIX ?= /usr/local
 CORES := $(shell nproc)
 OUT := build/$(BUILD)
 GEN := $(OUT)/gen
-# Where deps/pinned puts the versions of tools that the checks expect, if the system has others. Only root's PATH has sbin.
+# Where deps/toolchain and deps/pinned put the versions of tools that Torc needs, if the system has others. Only root's PATH has sbin.
 export PATH := $(CURDIR)/build/pinned/bin:$(PATH):/usr/sbin:/sbin
+# Before make 4.4, $(shell) does not get exported variables.
+WITH_PATH := PATH='$(PATH)'
+# What the programs will run on, e.g. x86_64-linux-gnu.
+TARGET := $(subst -unknown-,-,$(shell $(WITH_PATH) $(CC) -dumpmachine 2>/dev/null))
 export PYTHONPATH := $(CURDIR)/build/pinned/test/usr/lib/python3/dist-packages$(if $(PYTHONPATH),:$(PYTHONPATH))
 
 .DEFAULT_GOAL := all
@@ -35,18 +37,21 @@ export PYTHONPATH := $(CURDIR)/build/pinned/test/usr/lib/python3/dist-packages$(
 
 # --- flags ---------------------------------------------------------------------------------------------------------
 
-CSTD := -std=gnu17
+CSTD := -std=gnu23
 WARN := -Wall -Wextra -Wshadow=local -Wstrict-prototypes -Wmissing-prototypes -Wno-unused-parameter
 ifneq ($(findstring clang,$(CC)),)
 WARN := $(filter-out -Wshadow=local,$(WARN)) -Wshadow
+else
+# Without it, gcc's {0} clears only the first member of a union.
+ZEROING := -fzero-init-padding-bits=unions
 endif
-# The code is kept free of the warnings of Debian 12's compilers, so only these stop a build, and never the release build.
+# The code is kept free of the warnings of gcc 16 and clang 22, so only these stop a build, and never the release build.
 # WERROR=yes or WERROR=no overrides that, and rebuilds nothing.
-REFERENCE_CC := $(filter $(if $(findstring clang,$(CC)),14 14.%,12 12.%),$(shell $(CC) -dumpversion 2>/dev/null))
+REFERENCE_CC := $(filter $(if $(findstring clang,$(CC)),22 22.%,16 16.%),$(shell $(WITH_PATH) $(CC) -dumpversion 2>/dev/null))
 WERROR ?= $(if $(and $(REFERENCE_CC),$(filter-out release,$(BUILD))),yes,no)
 INCLUDE := -I. -I$(GEN)
 # -g1 gives stack traces their lines. CFLAGS=-g adds variables for a debugger, and takes longer to compile and to link.
-COMMON_CFLAGS := $(CSTD) $(WARN) $(INCLUDE) -D_GNU_SOURCE= -g1 -fno-omit-frame-pointer -MMD -MP
+COMMON_CFLAGS := $(CSTD) $(ZEROING) $(WARN) $(INCLUDE) -D_GNU_SOURCE= -g1 -fno-omit-frame-pointer -MMD -MP
 # No flag may ask for more than the base instruction set: common/kernels chooses extensions at run time.
 # A fused multiply-add would give a replica other last bits than its primary. On x86-64 only CFLAGS can bring that instruction.
 ARCH_CFLAGS := $(if $(filter-out x86_64%,$(TARGET))$(CFLAGS),-ffp-contract=off)
@@ -62,7 +67,7 @@ endif
 TUNING_X86 := -mmemset-strategy=vector_loop:256:noalign,libcall:-1:noalign
 TUNING := $(if $(findstring clang,$(CC)),,-fno-tree-slp-vectorize $(if $(filter x86_64%,$(TARGET)),$(TUNING_X86)))
 # The release build spends its time on the path of a request, which is hot. Folders beside that path are warm, and those that
-# only configure, supervise or report are cold. Without -fPIE, gcc 12 takes a partial link for a shared library, and inlines less.
+# only configure, supervise or report are cold. Without -fPIE, gcc takes a partial link for a shared library, and inlines less.
 LEVEL := hot
 CFLAGS_hot := -O3 -flto=auto $(TUNING)
 CFLAGS_warm := -O2 -flto=auto $(TUNING)
@@ -202,7 +207,7 @@ endif
 
 # Each build looks for the optional libraries, so one that is installed later is used.
 OPTIONAL_HEADER := $(GEN)/base/optional_libraries.h
-FIND_OPTIONAL := CC='$(CC)' CFLAGS='$(PROBE_FLAGS)' deps/optional $(OPTIONAL_HEADER)
+FIND_OPTIONAL := $(WITH_PATH) CC='$(CC)' CFLAGS='$(PROBE_FLAGS)' deps/optional $(OPTIONAL_HEADER)
 $(if $(wildcard $(OPTIONAL_HEADER)),$(shell $(FIND_OPTIONAL)))
 $(call obj,server/search/shapes/relation.c server/search/text/chinese.c) lint lint-added: $(OPTIONAL_HEADER)
 $(OPTIONAL_HEADER): | $(LIBS_FILE)
@@ -242,13 +247,6 @@ $(GENERATED) &: $(SPEC_DEPS) | $(LIBS_FILE)
 	@$(PYTHON) $(SPEC) $(GEN)/commands $(if $(TEST_TYPES),--test-types)
 	@touch $(GENERATED)
 endif
-
-# The files of the live view are compiled in, as lists of their bytes.
-VIEW_ASSETS := $(patsubst common/view/assets/%,$(GEN)/view/%.inc,$(wildcard common/view/assets/*))
-$(OUT)/obj/common/view/assets.o lint lint-added: $(VIEW_ASSETS)
-$(GEN)/view/%.inc: common/view/assets/%
-	@mkdir -p $(@D)
-	@od -An -v -tu1 $< | sed 's/[0-9][0-9]*/&,/g' > $@.part && mv -f $@.part $@
 
 # A build that was cut off leaves nothing that looks newer than what it is made of: what is made gets its name when it is
 # whole, and files that a power cut left empty go.
@@ -497,7 +495,7 @@ fuzz: ## run each fuzzer (FUZZ_SECONDS=60 ONLY=word); corpora stay in build/fuzz
 
 .PHONY: soak
 soak: ## the longest runs: many seeds, planted bugs, fuzzers, old releases
-	@deps/install build test fuzz applications released old-system arm64
+	@deps/install build test fuzz applications released arm64
 	@utils/test-all --soak $(STEPS)
 
 .PHONY: cov
@@ -532,14 +530,14 @@ check: ## format, layers, dependencies, generated files, docs and file sizes
 .PHONY: format
 format: ## lay out all C files by .clang-format
 	@deps/install lint
-	@utils/c-files | xargs -P$(CORES) -n8 clang-format -i
+	@utils/c-files | xargs -P$(CORES) -n8 clang-format-22 -i
 
 TIDY_CFLAGS := $(CSTD) $(INCLUDE) $(LLHTTP_CFLAGS) -D_GNU_SOURCE -DTORC_DEBUG
 
 .PHONY: lint
 lint: $(GENERATED)
 	@deps/install build test lint
-	@utils/c-files '*.c' | xargs -P$(CORES) -n1 -I{} clang-tidy --quiet {} -- $(TIDY_CFLAGS)
+	@utils/c-files '*.c' | xargs -P$(CORES) -n1 -I{} clang-tidy-22 --quiet {} -- $(TIDY_CFLAGS)
 
 .PHONY: lint-added
 lint-added: $(GENERATED) ## lint the files added since 0.1.0 (FILES="a.c b.py"); make lint for all C files

@@ -125,8 +125,7 @@ static void open_server_labels(struct buf *out, const char *name, const struct s
     buf_append_char(out, '"');
 }
 
-#define ROW(n, k, h, expression)                                                                             \
-    { n, k, h, offsetof(struct server_total, expression) }
+#define ROW(n, k, h, expression) {n, k, h, offsetof(struct server_total, expression)}
 
 static void write_servers(const struct metrics_totals *t, struct buf *out) {
     static const struct {

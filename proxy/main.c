@@ -265,7 +265,7 @@ static char **next_metrics_port(struct proxy *p, int argc, char **argv) {
     char **words = mem_alloc(room + 16), *port = (char *)words + room;
     snprintf(port, 16, "%d", first + (int)p->count);
     memcpy(words, argv, (size_t)argc * sizeof(char *));
-    words[argc] = (char *)(uintptr_t) "--metrics-port";
+    words[argc] = (char *)(uintptr_t)"--metrics-port";
     words[argc + 1] = port;
     p->words[p->count] = words;
     return words;

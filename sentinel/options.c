@@ -23,7 +23,7 @@ static bool print_lines(void *owner, struct buf *out) {
 #define FIELD     struct options
 #define IMMUTABLE .flags = CONF_IMMUTABLE
 #define IGNORED(n)                                                                                           \
-    { .name = (n), .kind = CONF_STRING, .flags = CONF_KEPT | CONF_MULTI_ARG, .no_effect = UNUSED_BY_SENTINEL }
+    {.name = (n), .kind = CONF_STRING, .flags = CONF_KEPT | CONF_MULTI_ARG, .no_effect = UNUSED_BY_SENTINEL}
 
 static const struct conf_option table[] = {
     CONF_OPT_INT("port", FIELD, clients.port, 0, 65535, "26379", IMMUTABLE),

@@ -41,27 +41,27 @@
 #define FOR_TESTS     "it serves tests of Redis's own internals"
 #define NO_COLLATE    "SORT with ALPHA orders by bytes, the same on every machine"
 #define ARRAY_LAYOUT  "arrays choose their own layout"
-#define BATCHES       "requests are always parsed, prefetched and accepted in batches, which are bounded by time"
-#define NO_SAMPLING   "these statistics are not collected; MEMORY BIGKEYS and MEMORY HOTKEYS need no option"
-#define SLOT_STATS    "CLUSTER SLOT-STATS needs no option"
-#define MOVES         "the sentinels move slots, and have their own limits"
-#define ONE_CHANNEL   "a full sync between Torc servers sends the new writes along with the snapshot anyway"
-#define AS_REDIS      "Torc always presents itself as Redis"
-#define PLAIN_TCP     "connections use plain TCP, to which Multipath TCP falls back"
-#define TLS_WATCHED   "changed certificates are always loaded within seconds"
-#define NO_TAIL       "a damaged file stops the start; use aof-load-damaged or torc-check to load it"
-#define NO_COPIES     "large values are always sent without a copy"
-#define BUILT_IN      "the modules of Redis 8 are built in, and any other module stops the start"
-#define PROXY_MERGES  "the proxy merges the time series of all shards"
-#define NEVER_FORKS   "snapshots and full syncs never fork"
-#define SITE_LINKS    "replication is compressed between sites, and only there"
-#define NO_THROTTLE   "a slow replica does not slow down writes; use acks to make writes wait for replicas"
-#define SHARED_NAMES  "hashes share their field names without an option"
-#define ONE_PRIORITY  "all connections are served in turn"
-#define NO_BUS        "there is no cluster bus port; a change of the slot map needs the rights of a client"
-#define NO_FIGURES    "INFO has no histograms of streams, and SLOWLOG has no CPU times"
-#define JSON_DEPTH    "the depth of JSON documents is always limited"
-#define RDMA_OFF      "rdma-port is refused"
+#define BATCHES "requests are always parsed, prefetched and accepted in batches, which are bounded by time"
+#define NO_SAMPLING  "these statistics are not collected; MEMORY BIGKEYS and MEMORY HOTKEYS need no option"
+#define SLOT_STATS   "CLUSTER SLOT-STATS needs no option"
+#define MOVES        "the sentinels move slots, and have their own limits"
+#define ONE_CHANNEL  "a full sync between Torc servers sends the new writes along with the snapshot anyway"
+#define AS_REDIS     "Torc always presents itself as Redis"
+#define PLAIN_TCP    "connections use plain TCP, to which Multipath TCP falls back"
+#define TLS_WATCHED  "changed certificates are always loaded within seconds"
+#define NO_TAIL      "a damaged file stops the start; use aof-load-damaged or torc-check to load it"
+#define NO_COPIES    "large values are always sent without a copy"
+#define BUILT_IN     "the modules of Redis 8 are built in, and any other module stops the start"
+#define PROXY_MERGES "the proxy merges the time series of all shards"
+#define NEVER_FORKS  "snapshots and full syncs never fork"
+#define SITE_LINKS   "replication is compressed between sites, and only there"
+#define NO_THROTTLE  "a slow replica does not slow down writes; use acks to make writes wait for replicas"
+#define SHARED_NAMES "hashes share their field names without an option"
+#define ONE_PRIORITY "all connections are served in turn"
+#define NO_BUS       "there is no cluster bus port; a change of the slot map needs the rights of a client"
+#define NO_FIGURES   "INFO has no histograms of streams, and SLOWLOG has no CPU times"
+#define JSON_DEPTH   "the depth of JSON documents is always limited"
+#define RDMA_OFF     "rdma-port is refused"
 
 /* Who relies on one of these for protection is not served without it: why, and what to do. */
 #define NO_MODULES                                                                                           \
@@ -81,7 +81,7 @@
 /* --- declaring --- */
 
 #define KEPT(n, k, f, d, why, ...)                                                                           \
-    { .name = (n), .kind = (k), .flags = CONF_KEPT | (f), .initial = (d), .no_effect = (why), __VA_ARGS__ }
+    {.name = (n), .kind = (k), .flags = CONF_KEPT | (f), .initial = (d), .no_effect = (why), __VA_ARGS__}
 #define BOOL(n, f, d, why, ...)          KEPT(n, CONF_BOOL, f, d, why, __VA_ARGS__)
 #define INT(n, f, lo, hi, d, why, ...)   KEPT(n, CONF_INT, f, d, why, .min = (lo), .max = (hi), __VA_ARGS__)
 #define INT64(n, f, lo, hi, d, why, ...) KEPT(n, CONF_INT64, f, d, why, .min = (lo), .max = (hi), __VA_ARGS__)
@@ -90,12 +90,14 @@
 #define ENUM(n, f, list, d, why, ...) KEPT(n, CONF_ENUM, f, d, why, .choices = (list), __VA_ARGS__)
 #define STRING(n, f, d, why, ...)     KEPT(n, CONF_STRING, f, d, why, __VA_ARGS__)
 #define REFUSED(n, k, d, why, ...)                                                                           \
-    { .name = (n), .kind = (k), .flags = CONF_KEPT, .initial = (d), .refused = (why), __VA_ARGS__ }
+    {.name = (n), .kind = (k), .flags = CONF_KEPT, .initial = (d), .refused = (why), __VA_ARGS__}
 #define LINE(n, lo, hi, why)                                                                                 \
-    {                                                                                                        \
-        .name = (n), .kind = CONF_LINE, .args_min = (lo), .args_max = (hi), .line = accept_line,             \
-        .no_effect = (why)                                                                                   \
-    }
+    {.name = (n),                                                                                            \
+     .kind = CONF_LINE,                                                                                      \
+     .args_min = (lo),                                                                                       \
+     .args_max = (hi),                                                                                       \
+     .line = accept_line,                                                                                    \
+     .no_effect = (why)}
 
 static bool accept_line(void *owner, const struct slice *words, int count, struct conf_error *err) {
     return true;

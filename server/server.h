@@ -60,22 +60,22 @@ struct modules {
     struct module_entry {
         const struct module *module;
         void *self;
-    } * list;
+    } *list;
     size_t count;
     bool more_are_in_use; /* than these arrays have */
     /* Of the modules that are in use. Each of these arrays ends with a zeroed element. */
     struct module_step {
         void (*run)(void *self, struct loop *loop);
         void *self;
-    } * steps[MODULE_STAGES];
+    } *steps[MODULE_STAGES];
     struct module_deadline {
         int64_t (*next_due_us)(void *self, const struct loop *loop);
         void *self;
-    } * deadlines;
+    } *deadlines;
     struct module_ticks {
         bool (*needed)(void *self);
         void *self;
-    } * ticks;
+    } *ticks;
 };
 
 struct server {

@@ -233,7 +233,7 @@ TEST_FULL = seeded(SEED, [
     build("asan", "asan", "programs"),
     BUILD_UNITS,
     BUILD_SIMS,
-    build("fuzz-sources", "fuzz", FUZZ_OBJECTS, tool="clang"),  # running the fuzzers takes a fifth build, so the soak does that
+    build("fuzz-sources", "fuzz", FUZZ_OBJECTS, tool="clang-22"),  # running the fuzzers takes a fifth build, so the soak does that
     BUILD_FOREIGN,
     build("kernels-arm64", "arm64", "build/arm64/tests/unit/kernels/kernels_test", ("build-foreign",), QEMU),
     computes("kernels-arm64", RUN_ON_ARM64 + " --only kernels_test build/arm64/tests/unit", ("build-kernels-arm64",), tool=QEMU),
@@ -332,7 +332,7 @@ SOAK = [
     BUILD_FOREIGN,
     build("arm64", "arm64", "programs unit-programs", ("build-foreign",), QEMU),
     alone("unit-arm64", RUN_ON_ARM64 + " build/arm64/tests/unit", ("build-arm64",), 2 * HOUR, QEMU),
-    build("fuzz", "fuzz", "fuzz-programs", tool="clang"),
-    alone("fuzz-same", "utils/run-fuzz --same build/fuzz", ("build-fuzz",), HOUR, "clang"),
-    alone("fuzz", "utils/run-fuzz --seconds 900 build/fuzz", ("build-fuzz",), 3 * HOUR, "clang"),
+    build("fuzz", "fuzz", "fuzz-programs", tool="clang-22"),
+    alone("fuzz-same", "utils/run-fuzz --same build/fuzz", ("build-fuzz",), HOUR, "clang-22"),
+    alone("fuzz", "utils/run-fuzz --seconds 900 build/fuzz", ("build-fuzz",), 3 * HOUR, "clang-22"),
 ]

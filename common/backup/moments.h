@@ -11,7 +11,7 @@
 struct moments {
     struct moment_range {
         int64_t first, last;
-    } * ranges; /* owned; ascending, with a gap between any two */
+    } *ranges; /* owned; ascending, with a gap between any two */
     size_t count;
 };
 

@@ -10,7 +10,7 @@ struct link {
     struct link *prev, *next;
 };
 
-#define LIST_OWNER(link_ptr, type, member) ((type *)((char *)(link_ptr)-offsetof(type, member)))
+#define LIST_OWNER(link_ptr, type, member) ((type *)((char *)(link_ptr) - offsetof(type, member)))
 
 static inline void list_init(struct link *head) {
     head->prev = head->next = head;

@@ -240,7 +240,7 @@ static struct regex_set parse_escape(struct parser *p) {
         return set;
     }
     index = accept_any(p, "aefnrt");
-    if (index != NONE) return single((uint8_t) "\a\033\f\n\r\t"[index]);
+    if (index != NONE) return single((uint8_t)"\a\033\f\n\r\t"[index]);
     if (accept(p, "x")) return parse_code_point(p, 2);
     if (!p->is_posix) {
         if (accept_own(p, "v")) return single('\v');

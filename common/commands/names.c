@@ -19,7 +19,7 @@ void command_names_deinit(struct command_names *names) {
 const struct command_spec *command_names_lookup(const struct command_names *names, struct slice name) {
     const struct command_spec *spec = command_lookup(name.ptr, name.len);
     if (names == NULL) return spec;
-    char room[COMMAND_RENAMED_LEN_MAX + 1]; /* whole vectors, or GCC 12 warns of an overflow */
+    char room[COMMAND_RENAMED_LEN_MAX + 1];
     const struct command_spec *renamed =
         name.len < sizeof(room) ? map_get(&names->renamed, lower(name, room)) : NULL;
     if (renamed) return renamed;

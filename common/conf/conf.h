@@ -130,64 +130,85 @@ struct conf_option {
 #define CONF_COUNT(table) (sizeof(table) / sizeof((table)[0]))
 
 #define CONF_OPT_BOOL(n, type, m, dflt, ...)                                                                 \
-    { .name = (n), .kind = CONF_BOOL, .offset = CONF_FIELD(type, m, bool), .initial = (dflt), __VA_ARGS__ }
+    {.name = (n), .kind = CONF_BOOL, .offset = CONF_FIELD(type, m, bool), .initial = (dflt), __VA_ARGS__}
 #define CONF_OPT_INT(n, type, m, lo, hi, dflt, ...)                                                          \
-    {                                                                                                        \
-        .name = (n), .kind = CONF_INT, .offset = CONF_FIELD(type, m, int), .min = (lo), .max = (hi),         \
-        .initial = (dflt), __VA_ARGS__                                                                       \
-    }
+    {.name = (n),                                                                                            \
+     .kind = CONF_INT,                                                                                       \
+     .offset = CONF_FIELD(type, m, int),                                                                     \
+     .min = (lo),                                                                                            \
+     .max = (hi),                                                                                            \
+     .initial = (dflt),                                                                                      \
+     __VA_ARGS__}
 #define CONF_OPT_INT64(n, type, m, lo, hi, dflt, ...)                                                        \
-    {                                                                                                        \
-        .name = (n), .kind = CONF_INT64, .offset = CONF_FIELD(type, m, int64_t), .min = (lo), .max = (hi),   \
-        .initial = (dflt), __VA_ARGS__                                                                       \
-    }
+    {.name = (n),                                                                                            \
+     .kind = CONF_INT64,                                                                                     \
+     .offset = CONF_FIELD(type, m, int64_t),                                                                 \
+     .min = (lo),                                                                                            \
+     .max = (hi),                                                                                            \
+     .initial = (dflt),                                                                                      \
+     __VA_ARGS__}
 #define CONF_OPT_UINT64(n, type, m, lo, hi, dflt, ...)                                                       \
-    {                                                                                                        \
-        .name = (n), .kind = CONF_UINT64, .offset = CONF_FIELD(type, m, uint64_t), .min = (lo), .max = (hi), \
-        .initial = (dflt), __VA_ARGS__                                                                       \
-    }
+    {.name = (n),                                                                                            \
+     .kind = CONF_UINT64,                                                                                    \
+     .offset = CONF_FIELD(type, m, uint64_t),                                                                \
+     .min = (lo),                                                                                            \
+     .max = (hi),                                                                                            \
+     .initial = (dflt),                                                                                      \
+     __VA_ARGS__}
 #define CONF_OPT_MEMORY(n, type, m, lo, hi, dflt, ...)                                                       \
-    {                                                                                                        \
-        .name = (n), .kind = CONF_MEMORY, .offset = CONF_FIELD(type, m, uint64_t), .min = (lo), .max = (hi), \
-        .initial = (dflt), __VA_ARGS__                                                                       \
-    }
+    {.name = (n),                                                                                            \
+     .kind = CONF_MEMORY,                                                                                    \
+     .offset = CONF_FIELD(type, m, uint64_t),                                                                \
+     .min = (lo),                                                                                            \
+     .max = (hi),                                                                                            \
+     .initial = (dflt),                                                                                      \
+     __VA_ARGS__}
 #define CONF_OPT_PERCENT(n, type, m, lo, hi, dflt, ...)                                                      \
-    {                                                                                                        \
-        .name = (n), .kind = CONF_PERCENT, .offset = CONF_FIELD(type, m, int64_t), .min = (lo), .max = (hi), \
-        .initial = (dflt), __VA_ARGS__                                                                       \
-    }
+    {.name = (n),                                                                                            \
+     .kind = CONF_PERCENT,                                                                                   \
+     .offset = CONF_FIELD(type, m, int64_t),                                                                 \
+     .min = (lo),                                                                                            \
+     .max = (hi),                                                                                            \
+     .initial = (dflt),                                                                                      \
+     __VA_ARGS__}
 #define CONF_OPT_OCTAL(n, type, m, hi, dflt, ...)                                                            \
-    {                                                                                                        \
-        .name = (n), .kind = CONF_OCTAL, .offset = CONF_FIELD(type, m, int), .max = (hi), .initial = (dflt), \
-        __VA_ARGS__                                                                                          \
-    }
+    {.name = (n),                                                                                            \
+     .kind = CONF_OCTAL,                                                                                     \
+     .offset = CONF_FIELD(type, m, int),                                                                     \
+     .max = (hi),                                                                                            \
+     .initial = (dflt),                                                                                      \
+     __VA_ARGS__}
 #define CONF_OPT_ENUM(n, type, m, list, dflt, ...)                                                           \
-    {                                                                                                        \
-        .name = (n), .kind = CONF_ENUM, .offset = CONF_FIELD(type, m, int), .choices = (list),               \
-        .initial = (dflt), __VA_ARGS__                                                                       \
-    }
+    {.name = (n),                                                                                            \
+     .kind = CONF_ENUM,                                                                                      \
+     .offset = CONF_FIELD(type, m, int),                                                                     \
+     .choices = (list),                                                                                      \
+     .initial = (dflt),                                                                                      \
+     __VA_ARGS__}
 #define CONF_OPT_FLAGS(n, type, m, list, dflt, ...)                                                          \
-    {                                                                                                        \
-        .name = (n), .kind = CONF_FLAGS, .offset = CONF_FIELD(type, m, int), .choices = (list),              \
-        .initial = (dflt), __VA_ARGS__                                                                       \
-    }
+    {.name = (n),                                                                                            \
+     .kind = CONF_FLAGS,                                                                                     \
+     .offset = CONF_FIELD(type, m, int),                                                                     \
+     .choices = (list),                                                                                      \
+     .initial = (dflt),                                                                                      \
+     __VA_ARGS__}
 #define CONF_OPT_STRING(n, type, m, dflt, ...)                                                               \
-    {                                                                                                        \
-        .name = (n), .kind = CONF_STRING, .offset = CONF_FIELD(type, m, char *), .initial = (dflt),          \
-        __VA_ARGS__                                                                                          \
-    }
+    {.name = (n), .kind = CONF_STRING, .offset = CONF_FIELD(type, m, char *), .initial = (dflt), __VA_ARGS__}
 #define CONF_OPT_WORDS(n, type, m, dflt, ...)                                                                \
-    {                                                                                                        \
-        .name = (n), .kind = CONF_WORDS, .offset = CONF_FIELD(type, m, struct conf_words),                   \
-        .initial = (dflt), __VA_ARGS__                                                                       \
-    }
+    {.name = (n),                                                                                            \
+     .kind = CONF_WORDS,                                                                                     \
+     .offset = CONF_FIELD(type, m, struct conf_words),                                                       \
+     .initial = (dflt),                                                                                      \
+     __VA_ARGS__}
 #define CONF_OPT_CUSTOM(n, type, m, how, dflt, ...)                                                          \
-    {                                                                                                        \
-        .name = (n), .kind = CONF_CUSTOM, .offset = offsetof(type, m), .custom = (how), .initial = (dflt),   \
-        __VA_ARGS__                                                                                          \
-    }
+    {.name = (n),                                                                                            \
+     .kind = CONF_CUSTOM,                                                                                    \
+     .offset = offsetof(type, m),                                                                            \
+     .custom = (how),                                                                                        \
+     .initial = (dflt),                                                                                      \
+     __VA_ARGS__}
 #define CONF_OPT_LINE(n, lo, hi, handler, ...)                                                               \
-    { .name = (n), .kind = CONF_LINE, .args_min = (lo), .args_max = (hi), .line = (handler), __VA_ARGS__ }
+    {.name = (n), .kind = CONF_LINE, .args_min = (lo), .args_max = (hi), .line = (handler), __VA_ARGS__}
 
 /* --- life --- */
 

@@ -310,7 +310,7 @@ void conf_value_lines(const struct conf_option *option, const void *value, struc
     if (option->kind == CONF_MEMORY) {
         conf_append_memory(out, *(const uint64_t *)value);
     } else if (option->kind == CONF_PERCENT && *(const int64_t *)value >= 0) {
-        conf_append_memory(out, (uint64_t) * (const int64_t *)value);
+        conf_append_memory(out, (uint64_t)*(const int64_t *)value);
     } else {
         struct buf text = {0};
         conf_value_print(option, value, &text);

@@ -15,9 +15,9 @@ enum member_state {
 };
 
 static inline const char *member_state_name(enum member_state state) {
-    static const char *const names[] = {
-        [MEMBER_SILENT] = "silent",   [MEMBER_FREE] = "free",       [MEMBER_FENCED] = "fenced",
-        [MEMBER_LEADING] = "leading", [MEMBER_JOINING] = "joining", [MEMBER_FOLLOWING] = "following"};
+    static const char *const names[] = {[MEMBER_SILENT] = "silent",   [MEMBER_FREE] = "free",
+                                        [MEMBER_FENCED] = "fenced",   [MEMBER_LEADING] = "leading",
+                                        [MEMBER_JOINING] = "joining", [MEMBER_FOLLOWING] = "following"};
     return names[state];
 }
 

@@ -127,15 +127,14 @@ ALWAYS_INLINE void combine_words(enum kernel_op op, uint8_t *out, const uint8_t 
         out[i] = (uint8_t)APPLY(op, a[i], b[i]);
 }
 
-static void combine_plain(enum kernel_op op, void *out, const void *a, const void *b, size_t len) {
-    WITH_CONSTANT_OP(combine_words, op, out, a, b, len)
-}
+static void combine_plain(enum kernel_op op, void *out, const void *a, const void *b,
+                          size_t len){WITH_CONSTANT_OP(combine_words, op, out, a, b, len)}
 
 #ifdef VECTOR_BYTES
 
 /* The loop's stores are aligned. The two ends overlap them, so they are computed before `out` changes. */
-VECTOR_INLINE void combine_vectors(enum kernel_op op, uint8_t *out, const uint8_t *a, const uint8_t *b,
-                                   size_t len) {
+VECTOR_INLINE
+    void combine_vectors(enum kernel_op op, uint8_t *out, const uint8_t *a, const uint8_t *b, size_t len) {
     size_t last = len - VECTOR_BYTES;
     vector head = APPLY(op, vector_load(a), vector_load(b));
     vector tail = APPLY(op, vector_load(a + last), vector_load(b + last));

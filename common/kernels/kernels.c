@@ -4,15 +4,6 @@
 
 struct kernels kernels;
 
-#if defined(__x86_64__)
-#include <cpuid.h>
-
-static bool has_f16c(void) { /* clang 14 has no builtin for it */
-    unsigned eax, ebx, ecx, edx;
-    return __get_cpuid(1, &eax, &ebx, &ecx, &edx) && (ecx & bit_F16C);
-}
-#endif
-
 unsigned kernels_cpu_features(void) {
     unsigned features = 0;
 #if defined(__x86_64__)
@@ -21,7 +12,7 @@ unsigned kernels_cpu_features(void) {
     if (__builtin_cpu_supports("pclmul")) features |= CPU_CARRYLESS;
     if (!__builtin_cpu_supports("popcnt")) return features; /* code for vectors may use it */
     features |= CPU_POPCOUNT;
-    if (!__builtin_cpu_supports("avx2") || !has_f16c()) return features;
+    if (!__builtin_cpu_supports("avx2") || !__builtin_cpu_supports("f16c")) return features;
     features |= CPU_VECTORS;
     if (__builtin_cpu_supports("avx512f") && __builtin_cpu_supports("avx512vpopcntdq"))
         features |= CPU_VECTOR_POPCOUNT;

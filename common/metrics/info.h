@@ -79,7 +79,7 @@ struct info_field {
     void (*call)(struct buf *out, const void *base);
 };
 #define INFO_FIELD(n, k, type, member, ...)                                                                  \
-    { .name = (n), .kind = (k), .offset = offsetof(type, member), __VA_ARGS__ }
+    {.name = (n), .kind = (k), .offset = offsetof(type, member), __VA_ARGS__}
 #define INFO_COUNT(table) (sizeof(table) / sizeof((table)[0]))
 
 void info_write_fields(struct buf *out, const struct info_field *table, size_t count, const void *base);

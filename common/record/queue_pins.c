@@ -8,7 +8,9 @@
 
 /* These libraries give each job a key of its own, so moves of slots cannot bring a queue together. The
  * numbers are part of SCAN's cursors. */
-static const struct { const char *item, *pin; } queues[QUEUE_PINS] = {{"bull", "bull:*"}, {"rq", "rq:*"}};
+static const struct {
+    const char *item, *pin;
+} queues[QUEUE_PINS] = {{"bull", "bull:*"}, {"rq", "rq:*"}};
 
 static const char *const state_names[QUEUE_PIN_STATES] = {"unused",  "adding", "kept",   "off",    "failed",
                                                           "filling", "large",  "tagged", "direct", "manual"};

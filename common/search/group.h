@@ -12,7 +12,7 @@ struct search_group_stage {
     uint32_t *key_columns; /* of the input, for each of the step's fields */
     struct search_reducer_columns {
         uint32_t value, by;
-    } * reducer_columns;
+    } *reducer_columns;
     struct search_value *key_values; /* space for those of one row */
     bool input_is_sorted;
     struct search_layout layout; /* of the output; it begins with the fields, then the reducers */

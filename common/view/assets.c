@@ -1,22 +1,22 @@
-/* The Makefile turns each file into a list of its bytes. */
+/* See assets.h. */
 #include "common/view/assets.h"
 
 static const unsigned char page[] = {
-#include "view/index.html.inc"
+#embed "assets/index.html"
 };
 const struct slice asset_page = {(const char *)page, sizeof(page)};
 
 static const unsigned char style[] = {
-#include "view/view.css.inc"
+#embed "assets/view.css"
 };
 const struct slice asset_style = {(const char *)style, sizeof(style)};
 
 static const unsigned char script[] = {
-#include "view/view.js.inc"
+#embed "assets/view.js"
 };
 const struct slice asset_script = {(const char *)script, sizeof(script)};
 
 static const unsigned char icon[] = {
-#include "view/icon.svg.inc"
+#embed "assets/icon.svg"
 };
 const struct slice asset_icon = {(const char *)icon, sizeof(icon)};

@@ -49,8 +49,8 @@ struct address process_address(const struct apply *a, const struct layout_proces
 
 /* A proxy shows and changes its logins and addresses only after a second AUTH, with one of those logins. */
 static void add_internal_login(struct apply *a, const struct layout_process *proxy) {
-    static const char *const options[] = {
-        [PROCESS_SERVER] = "server-password", [PROCESS_SENTINEL] = "sentinel-password"};
+    static const char *const options[] = {[PROCESS_SERVER] = "server-password",
+                                          [PROCESS_SENTINEL] = "sentinel-password"};
     struct buf value = {0};
     for (enum process_kind kind = PROCESS_SERVER; kind <= PROCESS_SENTINEL; kind++)
         for (size_t i = 0; i < candidate_count(a, kind); i++) {

@@ -16,8 +16,8 @@
 #define PAYLOAD_VERSION 9
 #define PART_LENGTH_MIN 256
 #define MEAN_BYTES_MAX  16384 /* larger elements take about the same memory in any server */
-#define ERROR_MAX       0.07 /* the largest standard error of a usable part's size, as a share of its memory */
-#define ROUNDING_MAX    1.25 /* the factor by which the source's allocator may round a size up */
+#define ERROR_MAX    0.07 /* the largest standard error of a usable part's size, as a share of its memory */
+#define ROUNDING_MAX 1.25 /* the factor by which the source's allocator may round a size up */
 
 static const struct kind {
     const char *type, *length_command, *read_command;

@@ -13,7 +13,7 @@ struct backup_members {
     struct backup_member {
         struct ctl_link link;
         bool is_usable, is_leased;
-    } * all; /* owned; as in set->members */
+    } *all; /* owned; as in set->members */
     struct io_timer renewal;
     char problem[BACKUP_TEXT_MAX]; /* the first member that was passed over, and why; "": none */
 };

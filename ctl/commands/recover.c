@@ -8,7 +8,7 @@
 #include "ctl/commands/standby_data.h"
 #include <stdio.h>
 
-#define REACH_MS         1000 /* a takeover does not wait longer for a sentinel, which may be at the lost site */
+#define REACH_MS 1000 /* a takeover does not wait longer for a sentinel, which may be at the lost site */
 #define TAKEOVER_WAIT_MS 11000 /* for the main site to fall silent: three surveys that time out there */
 
 struct request {

@@ -204,8 +204,8 @@ static void plan_changes(const struct texts *wanted, const struct texts *actual,
 static bool run_step(struct member_link *member, const struct text *step) {
     struct texts words = {0};
     struct slice name = step->tag == USER_SET ? acl_key_in_line(step->bytes) : text_slice(step);
-    static const char *const subcommands[][2] = {
-        [USER_SET] = {"SETUSER", "SETROLE"}, [USER_DELETE] = {"DELUSER", "DELROLE"}};
+    static const char *const subcommands[][2] = {[USER_SET] = {"SETUSER", "SETROLE"},
+                                                 [USER_DELETE] = {"DELUSER", "DELROLE"}};
     begin_change(&words, "ACL", subcommands[step->tag][acl_key_is_role(name)]);
     texts_add(&words, acl_key_name(name), 0);
     if (step->tag == USER_SET) texts_add(&words, SLICE("reset"), 0);

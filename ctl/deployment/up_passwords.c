@@ -78,8 +78,8 @@ static bool accepts(struct machine *m, const char *address, char *password, bool
 }
 
 static bool logs_in_with_files(const struct machine *m, const struct existence *found) {
-    const char *const used[] = {
-        [PROCESS_SERVER] = m->ctl->server_login.password, [PROCESS_SENTINEL] = m->ctl->link.login.password};
+    const char *const used[] = {[PROCESS_SERVER] = m->ctl->server_login.password,
+                                [PROCESS_SENTINEL] = m->ctl->link.login.password};
     for (enum process_kind kind = PROCESS_SERVER; kind <= PROCESS_SENTINEL; kind++)
         if (used[kind] && texts_find(&m->deployment->former_passwords[kind], slice_of(used[kind])))
             return false;

@@ -169,7 +169,7 @@ static bool run_on_copies(struct writer *w, const struct keyed_command *command,
         return false;
     }
     struct slice *argv = mem_alloc(command->argc * sizeof(*argv));
-    char(*names)[SCRATCH_CHARS] = mem_alloc((size_t)count * sizeof(*names));
+    char (*names)[SCRATCH_CHARS] = mem_alloc((size_t)count * sizeof(*names));
     bool ok = true;
     memcpy(argv, command->argv, command->argc * sizeof(*argv));
     for (int i = 0; ok && i < count; i++) {

@@ -1,7 +1,7 @@
 /* See waits.h. */
 #include "proxy/clients/waits.h"
 
-#define OF_INPUT(wait) (REQUEST_STATES + (wait)-1)
+#define OF_INPUT(wait) (REQUEST_STATES + (wait) - 1)
 
 const char *const waits_names[WAITS_REASONS] = {
     [REQUEST_AWAITS_REPLY] = "reply",         [REQUEST_AWAITS_WRITES] = "signal",

@@ -388,7 +388,7 @@ static void route_all(const struct way *way) {
         publish_query(NULL, deferred_create(way->client, way->spec), way->argv, way->argc);
         return;
     }
-    bool (*merge)(struct gather * g) = way->spec->id == CMD_HOTKEYS_GET ? hotkeys_merge : NULL;
+    bool (*merge)(struct gather *g) = way->spec->id == CMD_HOTKEYS_GET ? hotkeys_merge : NULL;
     gather_all_shards(way->client, way->spec, multibulk(way), merge, NULL);
 }
 

@@ -163,7 +163,7 @@ static void close_if_departed(const struct parked *p) {
 
 static void stop_probing(struct thread *t, struct request *r) {
     if (r->flags & REQUEST_PROBES) probe_end(clients_of(t), r->place, r->serial, false);
-    r->flags &= (uint16_t) ~(REQUEST_PROBES | REQUEST_LEARNS_OWNER);
+    r->flags &= (uint16_t)~(REQUEST_PROBES | REQUEST_LEARNS_OWNER);
 }
 
 /* Resends a parked request, or fails it. A probe whose client has left is failed too, which resumes the

@@ -16,10 +16,10 @@
 #include "sentinel/failover/state.h"
 #include <string.h>
 
-#define RETRY_US            100000 /* interval for repeating unanswered requests */
-#define STRAGGLER_WAIT_US   200000 /* extra wait for further reports once there are enough */
-#define LONG_WAIT_US        5000000 /* the same wait, before keeping an old primary that may have lost writes */
-#define FORCED_STOP_US      500000  /* time that a primary gets to stop before a forced failover ignores it */
+#define RETRY_US          100000  /* interval for repeating unanswered requests */
+#define STRAGGLER_WAIT_US 200000  /* extra wait for further reports once there are enough */
+#define LONG_WAIT_US      5000000 /* the same wait, before keeping an old primary that may have lost writes */
+#define FORCED_STOP_US    500000  /* time that a primary gets to stop before a forced failover ignores it */
 #define HANDOVER_TIMEOUT_US 2000000 /* limit on each wait of a planned handover */
 
 static const struct {

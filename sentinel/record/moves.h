@@ -15,8 +15,8 @@ struct plan_request {
     char remove[RECORD_NAME_MAX + 1];
     struct plan_destination {
         char group[RECORD_NAME_MAX + 1];
-        char *slots;  /* owned */
-    } * destinations; /* owned */
+        char *slots; /* owned */
+    } *destinations; /* owned */
     unsigned count;
 };
 

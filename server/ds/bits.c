@@ -21,7 +21,7 @@ uint64_t bits_count(const void *bytes, size_t len) {
 
 /* Of the byte that holds bit `first`: the bits before it. Of the byte that holds `last`: those after it. */
 static inline uint8_t mask_before(uint64_t first) {
-    return (uint8_t) ~(0xff >> (first & 7));
+    return (uint8_t)~(0xff >> (first & 7));
 }
 static inline uint8_t mask_after(uint64_t last) {
     return (uint8_t)(0x7f >> (last & 7));

@@ -341,8 +341,9 @@ bool listpack_equals(const void *lp, uint32_t at, struct slice value) {
 
 /* Looks at every `step`-th element from `at` on. Returns the offset of the first that may be the string
  * `text`, or of the end. */
-static inline __attribute__((always_inline)) uint32_t
-first_possible(const void *lp, uint32_t at, struct slice text, unsigned step, bool lean) {
+static inline __attribute__((always_inline)) uint32_t first_possible(const void *lp, uint32_t at,
+                                                                     struct slice text, unsigned step,
+                                                                     bool lean) {
     const uint8_t *base = lp, *p = base + at, *end = base + listpack_bytes(lp) - 1;
     const uint8_t *found = kernels.find(p, (size_t)(end - p), text.ptr, text.len);
     if (found == NULL) return (uint32_t)(end - base);

@@ -600,7 +600,7 @@ static struct rank_leaf *compact_path(struct rank_tree *t, size_t rank, struct r
 
 bool rank_tree_compact(struct rank_tree *t, size_t *rank, size_t *budget,
                        struct rank_item *(*move)(void *arg, struct rank_item *item), void *arg) {
-    while (*rank<t->count && * budget> 0) {
+    while (*rank < t->count && *budget > 0) {
         struct rank_step path[RANK_LEVELS_MAX];
         size_t first;
         struct rank_leaf *leaf = compact_path(t, *rank, path, &first);

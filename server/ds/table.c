@@ -29,9 +29,9 @@
 #define RANDOM_DRAWS    2000
 #define DRAIN_AHEAD     4 /* buckets whose items are fetched while others are freed */
 #define PREFETCH_GROUP  64
-#define CATCH_UP        8 /* merges for a removal, where a pinned table grew sparse; else there is one to do */
-#define WALK_AHEAD      4 /* the same for visits; and as far beyond, for the buckets themselves */
-#define WALK_VISITS     4 /* items of a step: each may be a page that is slow to come */
+#define CATCH_UP    8 /* merges for a removal, where a pinned table grew sparse; else there is one to do */
+#define WALK_AHEAD  4 /* the same for visits; and as far beyond, for the buckets themselves */
+#define WALK_VISITS 4 /* items of a step: each may be a page that is slow to come */
 
 static size_t capacity(const struct table *t) {
     return t->buckets.count * PAIR_LOAD / 2;

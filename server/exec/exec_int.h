@@ -133,7 +133,7 @@ struct exec {
     struct gone_listener {
         void (*gone)(void *owner, struct session *s);
         void *owner;
-    } * gone_listeners; /* owned */
+    } *gone_listeners; /* owned */
     size_t gone_count;
 
     /* What the active observers want, as of the last look. */

@@ -62,7 +62,7 @@ struct slices {
         struct slices *slices;
         command_handler *run;
         void *module;
-    } * bound; /* owned: the handlers that run_or_complete stands in for */
+    } *bound; /* owned: the handlers that run_or_complete stands in for */
 };
 
 #define JOBS_EACH(job, s)       LIST_EACH(struct job, job, &(s)->jobs, link)

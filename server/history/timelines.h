@@ -23,7 +23,7 @@ struct timeline_list {
         int64_t from_s, floor_s;
         bool continues;
         bool has_ended;
-    } * all; /* owned; oldest first */
+    } *all; /* owned; oldest first */
     size_t count;
 };
 

@@ -10,7 +10,7 @@ struct count_table {
     struct count_cell {
         uint64_t hash;
         size_t number; /* 0: the cell is free */
-    } * cells;         /* owned */
+    } *cells;          /* owned */
     size_t cap, count; /* cap is 0 or a power of two */
 };
 

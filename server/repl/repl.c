@@ -671,8 +671,9 @@ const struct module repl_module = {
     .reset_stats = repl_reset_stats,
     .next_due_us = next_due_us,
     .needs_ticks = needs_ticks,
-    .step =
-        {[STAGE_REQUESTS] = apply_stream, [STAGE_PROPAGATE] = propagate, [STAGE_BESIDE_SCRIPT] = propagate},
+    .step = {[STAGE_REQUESTS] = apply_stream,
+             [STAGE_PROPAGATE] = propagate,
+             [STAGE_BESIDE_SCRIPT] = propagate},
     .session_gone = session_gone,
     .stop = repl_stop,
     .stop_phase = STOP_REPLICATION,

@@ -8,7 +8,7 @@
 #define NUMBER(name, member, min, max, initial)                                                              \
     CONF_OPT_INT64(name, struct search_options, member, min, max, initial)
 #define KEPT(n, value, ...)                                                                                  \
-    { .name = n, .kind = CONF_STRING, .flags = CONF_KEPT | CONF_HIDDEN, .initial = (value), __VA_ARGS__ }
+    {.name = n, .kind = CONF_STRING, .flags = CONF_KEPT | CONF_HIDDEN, .initial = (value), __VA_ARGS__}
 #define TUNING(name, value)                                                                                  \
     KEPT(name, value,                                                                                        \
          .no_effect = "it tunes internals of RediSearch; Torc's search has no threads and no collector")

@@ -286,10 +286,9 @@ void tracking_start(struct tracking *t, const struct tracking_parts *parts) {
     map_init(&t->dependents, t->prefixes.seed);
     map_init(&t->by_id, rng_next(&parts->keyspace->rng));
     t->changes = (struct unit_observer){.owner = t, .changed = changed, .emptied = emptied};
-    exec_add_hook(
-        parts->exec,
-        &(struct exec_hook){HOOK_TRACKING, t, is_observed,
-                            .on = {[EXEC_FINISHED] = after_command, [EXEC_REFUSED] = after_rejection}});
+    exec_add_hook(parts->exec, &(struct exec_hook){HOOK_TRACKING, t, is_observed,
+                                                   .on = {[EXEC_FINISHED] = after_command,
+                                                          [EXEC_REFUSED] = after_rejection}});
     unit_observe(parts->keyspace, &t->changes);
 }
 

@@ -267,7 +267,7 @@ def compile_program(name, libraries=()):
     files.insert(0, folder + ".c")
     if os.path.exists(binary) and all(os.path.getmtime(f) <= os.path.getmtime(binary) for f in files):
         return binary
-    command = [os.environ.get("CC", "cc"), "-std=gnu17", "-D_GNU_SOURCE", "-O2", "-g", "-Wall", "-Wextra",
+    command = [os.environ.get("CC", "cc"), "-std=gnu23", "-D_GNU_SOURCE", "-O2", "-g", "-Wall", "-Wextra",
                "-pthread", "-o", binary] + [f for f in files if f.endswith(".c")] + list(libraries)
     if subprocess.run(command).returncode != 0:
         raise BenchError("%s.c does not compile" % name)

@@ -54,10 +54,9 @@ def test_each_undeclared_use_is_named(tree):
 
 
 @pytest.mark.parametrize("path, old, new, report", [
-    ("pinned", " libclang-rt-14-dev", "", "needs libclang-rt-14-dev; add it to deps/pinned"),
+    ("pinned", " python3-redis", "", "needs python3-redis; add it to deps/pinned"),
     ("packages", "libllhttp-dev|", "", "on Debian 13, <llhttp.h> needs libllhttp-dev"),
     ("packages", "test          procps", "browser procps", "`make test` does not install kill"),
-    ("provides", "pinned:libclang-rt-14-dev", "=", "<sanitizer/lsan_interface.h> only in a pinned package"),
     ("provides", "<yaml.h>", "<yaml.h> <zlib.h>", "libyaml-dev does not bring <zlib.h>")])
 def test_a_wrong_declaration_is_named(tree, path, old, new, report):
     if path == "provides" and platform.freedesktop_os_release().get("VERSION_CODENAME") not in ("bookworm", "trixie"):
@@ -89,8 +88,8 @@ def imitate(folder, name, script):
 
 
 @pytest.mark.parametrize("compiler, version, more, stops", [
-    ("gcc", "12", [], True), ("gcc", "14", [], False), ("gcc", "14", ["WERROR=yes"], True), ("gcc", "12", ["BUILD=release"], False),
-    ("clang", "14.0.6", [], True), ("clang", "19.1.7", [], False)])
+    ("gcc", "16", [], True), ("gcc", "17", [], False), ("gcc", "17", ["WERROR=yes"], True), ("gcc", "16", ["BUILD=release"], False),
+    ("clang", "22.1.8", [], True), ("clang", "23.1.0", [], False)])
 def test_only_warnings_of_the_reference_compilers_stop_a_build(tmp_path, compiler, version, more, stops):
     done = attempt("make", "-f", ROOT / "Makefile", "BUILD=debug", "CC=" + compiler, "TORC_COMMIT=0", *more,
                    "--eval=show: ; @echo $(COMPILE)", "show", cwd=tmp_path, env=imitate(tmp_path, compiler, "echo " + version))

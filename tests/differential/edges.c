@@ -13,12 +13,7 @@ struct edge {
     const char *name;
     struct slice bytes;
 };
-#define EDGE(name, literal)                                                                                  \
-    {                                                                                                        \
-        name, {                                                                                              \
-            literal, sizeof(literal) - 1                                                                     \
-        }                                                                                                    \
-    }
+#define EDGE(name, literal) {name, {literal, sizeof(literal) - 1}}
 
 static const struct edge edges[] = {
     EDGE("inline ping", "PING\r\n"),

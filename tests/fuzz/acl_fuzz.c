@@ -8,8 +8,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-#define WORDS(...)                                                                                           \
-    { __VA_ARGS__ }
+#define WORDS(...) {__VA_ARGS__}
 static const char *const commands[][8] = {
     WORDS("get", "a"),
     WORDS("set", "a:1", "x"),

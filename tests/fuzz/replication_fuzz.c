@@ -19,8 +19,7 @@ enum { SERVER_PORT = 7000, PEER_PORT = 7001, SIZE_MAX_BYTES = 8192, PIECES_MAX =
 #define FULL    "+FULLRESYNC " ID " 100\r\n"
 #define NO_DATA "REDIS0011\xff\0\0\0\0\0\0\0\0"
 
-#define TEXT(literal)                                                                                        \
-    { literal, sizeof(literal) - 1 }
+#define TEXT(literal) {literal, sizeof(literal) - 1}
 
 struct opening {
     bool is_primary;   /* the peer is a primary: it answers the handshake, and replies `text` to PSYNC */

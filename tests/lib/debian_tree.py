@@ -95,6 +95,11 @@ class Tree:
         output("sh", "-c", 'git ls-files -zco --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -x -C "$0"',
                self.path(folder), cwd=ROOT)
 
+    def add_micromamba(self):
+        """With it, deps/toolchain fetches the compiler and Node.js."""
+        assert shutil.which("micromamba"), "a fresh tree gets its compiler through micromamba; install that on this machine"
+        self.add(shutil.which("micromamba"), "/usr/bin")
+
     def nspawn(self, *options):
         return ["systemd-nspawn", "--quiet", "--register=no", "--keep-unit", "--link-journal=no", "--console=pipe",
                 "--directory", self.folder, *options]
@@ -103,8 +108,9 @@ class Tree:
         """The words that run a command in the tree, which is not booted, with this machine's network. No service starts."""
         settings = ["--setenv=%s=%s" % item for item in ENVIRONMENT.items()]
         settings += ["--setenv=" + name for name in os.environ if name.lower().endswith("_proxy")]
-        if os.environ.get("NODE_EXTRA_CA_CERTS"):  # npm needs these certificates behind a proxy that ends TLS
-            settings += ["--bind-ro=%s:/run/ca.crt" % os.environ["NODE_EXTRA_CA_CERTS"], "--setenv=NODE_EXTRA_CA_CERTS=/run/ca.crt"]
+        # npm and micromamba need this machine's certificates behind a proxy that ends TLS.
+        settings += ["--bind-ro=%s:/run/ca.crt" % os.environ.get("NODE_EXTRA_CA_CERTS", "/etc/ssl/certs/ca-certificates.crt"),
+                     "--setenv=NODE_EXTRA_CA_CERTS=/run/ca.crt", "--setenv=MAMBA_SSL_VERIFY=/run/ca.crt"]
         return self.nspawn("--bind-ro=/etc/hosts", "--chdir", folder, *settings, *options)
 
     def run_online(self, script, folder="/"):

@@ -61,6 +61,7 @@ def package_fixture(folder, fresh):
     tree, stage = fresh.copy(folder / "build"), dockerfile_stages()[0]
     source = dict(stage)["WORKDIR"]
     tree.add_source(source, "--depth=1")
+    tree.add_micromamba()
     for instruction, argument in stage:
         if instruction == "RUN":
             tree.run_online(argument, source)

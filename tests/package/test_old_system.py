@@ -1,4 +1,4 @@
-"""Torc builds and runs on an imitation of the oldest supported systems, Ubuntu 22.04 and RHEL 9: gcc 11, glibc 2.34, Python 3.9 and the
+"""Torc builds and runs on an imitation of the oldest supported systems, Ubuntu 22.04 and RHEL 9: glibc 2.34, Python 3.9 and the
 libraries of Debian 11. All libraries are shared, and llhttp and the optional ones are missing.
 
 TORC_DEBIAN_11_MIRROR names a source of Debian 11, if this machine's mirror no longer has that release."""
@@ -28,15 +28,15 @@ def make(*words):
     includes = "".join(f" -isystem {path}" for path in (DEBIAN / "usr/include", DEBIAN / "usr/include/x86_64-linux-gnu", CONDA / "include"))
     paths = "".join(f" -L{path} -Wl,-rpath,{path},-rpath-link,{path}" for path in LIBRARIES)
     return output("make", "-sk", f"-j{len(os.sched_getaffinity(0))}", "BUILD=quick", f"OUT={BUILD.relative_to(ROOT)}", "LLHTTP_SRC=", "MOLD=",
-                  "STATIC_LIBS=", f"PYTHON={CONDA}/bin/python3", f"CC=gcc-11 --sysroot={SYSROOT}", f"CFLAGS={UBUNTU_DEFAULTS}{includes}",
+                  "STATIC_LIBS=", f"PYTHON={CONDA}/bin/python3", f"CC=gcc --sysroot={SYSROOT}", f"CFLAGS={UBUNTU_DEFAULTS}{includes}",
                   f"LDFLAGS=-B{SYSROOT}/usr/lib64 -Wl,--disable-new-dtags,--dynamic-linker={SYSROOT}/lib64/ld-linux-x86-64.so.2{paths}",
                   *words, cwd=ROOT)
 
 
 @pytest.fixture(scope="module", autouse=True)
 def built():
-    if platform.machine() != "x86_64" or not shutil.which("gcc-11") or not shutil.which("micromamba"):
-        pytest.skip("it needs x86-64, micromamba, and gcc-11 (deps/install old-system)")
+    if platform.machine() != "x86_64" or not shutil.which("micromamba"):
+        pytest.skip("it needs x86-64 and micromamba")
     mirrors = output("apt-get", "indextargets", "--format", "$(REPO_URI)", "Created-By: Packages", "Label: Debian").split()
     mirror = os.environ.get("TORC_DEBIAN_11_MIRROR") or mirrors[0]
     output(ROOT / "deps/unpack", DEBIAN, "amd64", f"deb {mirror} bullseye main", *DEBIAN_11_PACKAGES)

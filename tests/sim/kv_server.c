@@ -66,7 +66,7 @@ struct sum_job {
 #define PUSH(array, len, cap, item)                                                                          \
     do {                                                                                                     \
         if ((len) == (cap)) {                                                                                \
-            (cap) = (cap) ? (cap)*2 : 16;                                                                    \
+            (cap) = (cap) ? (cap) * 2 : 16;                                                                  \
             (array) = mem_realloc((array), (cap) * sizeof *(array));                                         \
         }                                                                                                    \
         (array)[(len)++] = (item);                                                                           \

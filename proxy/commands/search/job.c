@@ -7,7 +7,7 @@
 #include "proxy/clients/deferred.h"
 #include "proxy/servers/backend.h"
 
-#define SLOTS_DIFFER       SLICE("-TRYAGAIN the servers and the proxy disagree about the owners of some slots\r\n")
+#define SLOTS_DIFFER SLICE("-TRYAGAIN the servers and the proxy disagree about the owners of some slots\r\n")
 #define DEFINITIONS_DIFFER SLICE("-TRYAGAIN the shards do not have the same search definitions yet\r\n")
 
 #define EXCUSED_LOSSES  2

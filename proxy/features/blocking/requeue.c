@@ -260,7 +260,7 @@ bool requeue_take_over(struct client *c) {
     b->holder = NULL;
     b->broken = broken;
     c->first = r->next;
-    r->flags &= (uint16_t) ~(REQUEST_QUEUED | REQUEST_MUTE | REQUEST_LEARNS_OWNER);
+    r->flags &= (uint16_t)~(REQUEST_QUEUED | REQUEST_MUTE | REQUEST_LEARNS_OWNER);
     r->client = NULL;
     r->ops = &orphan_ops;
     r->done = on_pop_reply;

@@ -17,7 +17,7 @@
 #define JOINED_BYTES_MAX    (256 * 1024)
 #define MEMBER_BYTES_MAX    (64 * 1024)
 #define BATCH_BYTES_MAX     (1024 * 1024)
-#define FOLLOWERS_MAX       32 /* requests of one shard in a row; further ones are cheaper outside the batch */
+#define FOLLOWERS_MAX 32 /* requests of one shard in a row; further ones are cheaper outside the batch */
 
 struct member {
     struct member *next;

@@ -45,8 +45,7 @@ struct command_helpers {
     bool (*would_fail)(struct call *call);
     const struct shared_limits *shared_limits; /* requires would_fail */
 };
-#define COMMAND_HELPERS_END                                                                                  \
-    { .id = -1 }
+#define COMMAND_HELPERS_END {.id = -1}
 
 /* What each type of server/value/type_list.h exports as <name>_commands. */
 struct type_commands {

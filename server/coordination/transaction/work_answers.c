@@ -11,7 +11,7 @@
  * from wrong guesses, and be slow for that reason. */
 #define AHEAD_US           2000
 #define AHEAD_BYTES_PER_US 2
-#define LOADING_US         500000 /* once it has read from disk, because each further round repeats such reads */
+#define LOADING_US 500000 /* once it has read from disk, because each further round repeats such reads */
 
 #define INVALID_ERROR "ERR A shard cannot read the calls of this transaction. Do all run the same release?"
 

@@ -65,8 +65,7 @@ struct command_binding {
     uint16_t id; /* enum command_id */
     command_handler *handler;
 };
-#define COMMAND_BINDINGS_END                                                                                 \
-    { 0, NULL }
+#define COMMAND_BINDINGS_END {0, NULL}
 
 /* Which of the keys argv[arg] is; `count` or more if it is none of them. */
 static inline unsigned key_hashes_index(const struct key_hashes *hashes, int arg) {

@@ -429,7 +429,7 @@ static inline void tell_observers(const struct unit *u, const struct change *cha
 static void tell_deferred(void *owner, int64_t class, const struct slice *words, int count) {
     struct database *db = owner;
     const char *event = words[2].len ? words[2].ptr : NULL;
-    tell_observers(&db->keyspace->unit, &(struct change){db, words[0], (uint32_t) class, event, words[1]});
+    tell_observers(&db->keyspace->unit, &(struct change){db, words[0], (uint32_t)class, event, words[1]});
 }
 
 static void defer_change(struct trial *t, const struct change *c) {

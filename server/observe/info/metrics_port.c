@@ -12,8 +12,8 @@
 #include "server/observe/process/process_options.h"
 #include "server/observe/trace/slowlog.h"
 
-#define EMPTY_DATABASES_MAX 16   /* that are listed with zero keys */
-#define SHORT_PAUSE_MS      5000 /* a switchover's pause is shorter, and clients do best to wait for its end */
+#define EMPTY_DATABASES_MAX 16 /* that are listed with zero keys */
+#define SHORT_PAUSE_MS 5000    /* a switchover's pause is shorter, and clients do best to wait for its end */
 
 static void write_slowlog(const struct command_log *slow, struct buf *page) {
     prometheus_single(page, "redis_slowlog_length", "gauge", "Entries in the slow log.", (double)slow->count);

@@ -28,8 +28,8 @@
 #define FAILURES_MAX      3 /* automatic rewrites in a row, then they are limited */
 #define LIMIT_MINUTES_MAX 60
 #define MINUTE_US         60000000LL
-#define STILL_US          60000000 /* a slow disk is waited for; one that stands still for so long is told of */
-#define SLOWEST_DISK      32       /* bytes per µs */
+#define STILL_US     60000000 /* a slow disk is waited for; one that stands still for so long is told of */
+#define SLOWEST_DISK 32       /* bytes per µs */
 
 /* --- options --- */
 

@@ -39,7 +39,7 @@ struct aof_load {
     struct aof_files_to_load {
         char *name; /* owned */
         bool base;
-    } * files;
+    } *files;
     int count, at;
     bool opened, reading, judging, judged, failed;
     int fd;

@@ -9,9 +9,9 @@
 #include <stdio.h>
 
 /* For each byte: the letter after its backslash, or 0 if the byte stands for itself. */
-static const char escapes[256] = {
-    [0 ... 7] = 'u', ['\b'] = 'b',      ['\t'] = 't', ['\n'] = 'n', ['\v'] = 'u',  ['\f'] = 'f',
-    ['\r'] = 'r',    [14 ... 31] = 'u', ['"'] = '"',  ['/'] = '/',  ['\\'] = '\\', [127] = 'u'};
+static const char escapes[256] = {[0 ... 7] = 'u', ['\b'] = 'b', ['\t'] = 't',  ['\n'] = 'n',
+                                  ['\v'] = 'u',    ['\f'] = 'f', ['\r'] = 'r',  [14 ... 31] = 'u',
+                                  ['"'] = '"',     ['/'] = '/',  ['\\'] = '\\', [127] = 'u'};
 
 static void refuse(lua_State *L, int type, const char *reason) {
     luaL_error(L, "Cannot serialise %s: %s", lua_typename(L, type), reason);

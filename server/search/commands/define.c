@@ -23,7 +23,7 @@
 #define ITEM_BYTES_MAX (16 << 20)
 
 #define ERR_NO_INDEX "Unknown index name"
-#define ERR_RIGHTS   "NOPERM User does not have the required permissions for all keys with the index's prefixes"
+#define ERR_RIGHTS "NOPERM User does not have the required permissions for all keys with the index's prefixes"
 
 /* --- checks; one that fails has replied --- */
 

@@ -37,7 +37,9 @@
     X(GEOSPreparedContainsProperly_r)                                                                        \
     X(GEOSPreparedIntersects_r)
 
-static struct { FUNCTIONS(SEARCH_LIBRARY_POINTER) } api;
+static struct {
+    FUNCTIONS(SEARCH_LIBRARY_POINTER)
+} api;
 static const struct search_symbol symbols[] = {FUNCTIONS(SEARCH_LIBRARY_SYMBOL){0}};
 static struct search_library library = {"GEOSHAPE", LIBRARY_GEOS, "libgeos-c1v5 or libgeos-c1t64",
                                         .symbols = symbols};

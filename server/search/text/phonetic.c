@@ -15,15 +15,11 @@ struct rule {
     enum origin origin;
 };
 
-#define RULE(...)                                                                                            \
-    { __VA_ARGS__, ANY_ORIGIN }
-#define ALWAYS(letters, sound)                                                                               \
-    { letters, NULL, NULL, sound, ANY_ORIGIN }
+#define RULE(...)              {__VA_ARGS__, ANY_ORIGIN}
+#define ALWAYS(letters, sound) {letters, NULL, NULL, sound, ANY_ORIGIN}
 #define RULES(...)                                                                                           \
     (const struct rule[]) {                                                                                  \
-        __VA_ARGS__, {                                                                                       \
-            0                                                                                                \
-        }                                                                                                    \
+        __VA_ARGS__, {0}                                                                                     \
     }
 
 /* clang-format off */

@@ -74,9 +74,9 @@ static bool is_break(uint32_t character) {
 
 /* The bytes of the break that begins at `at`, or 0. */
 static inline size_t break_bytes(struct slice text, size_t at) {
-    static const bool may_begin[256] = {
-        ['\n' ... '\r'] = true, [0xc2] = true,          [0xd6] = true, [0xd8] = true,
-        [0xdb] = true,          [0xe0 ... 0xe3] = true, [0xef] = true};
+    static const bool may_begin[256] = {['\n' ... '\r'] = true, [0xc2] = true, [0xd6] = true,
+                                        [0xd8] = true,          [0xdb] = true, [0xe0 ... 0xe3] = true,
+                                        [0xef] = true};
     if (!may_begin[(uint8_t)text.ptr[at]]) return 0;
     struct slice rest = {text.ptr + at, text.len - at};
     return is_break(unicode_next(&rest)) ? text.len - at - rest.len : 0;

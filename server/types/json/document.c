@@ -55,7 +55,7 @@ static struct entry *reshape(struct entry *e, enum value_encoding encoding, size
     if (entry_encoding(e) == ENC_COMPRESSED) compressed_release(e);
     if (value_undo_of(document_of(e))) value_undo_detach(document_of(e));
     if (document_of(e)) slab_free(document_of(e), document_bytes(document_of(e)));
-    e->flags &= (uint8_t) ~(ENTRY_UNWRITTEN | ENTRY_INCOMPRESSIBLE);
+    e->flags &= (uint8_t)~(ENTRY_UNWRITTEN | ENTRY_INCOMPRESSIBLE);
     return entry_reshape(e, encoding, size);
 }
 

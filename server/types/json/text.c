@@ -11,8 +11,8 @@
 
 /* --- strings --- */
 
-static const char short_escapes['\\' + 1] = {
-    ['\b'] = 'b', ['\t'] = 't', ['\n'] = 'n', ['\f'] = 'f', ['\r'] = 'r', ['"'] = '"', ['\\'] = '\\'};
+static const char short_escapes['\\' + 1] = {['\b'] = 'b', ['\t'] = 't', ['\n'] = 'n', ['\f'] = 'f',
+                                             ['\r'] = 'r', ['"'] = '"',  ['\\'] = '\\'};
 
 static char *print_escaped(char *out, struct slice s) {
     for (;;) {

@@ -19,9 +19,7 @@ bool zset_walk_step(struct value_walk *w, size_t *budget);
 struct entry *zset_walk_end(struct value_walk *w);
 
 #define ZSET_WALK_OPS                                                                                        \
-    {                                                                                                        \
-        sizeof(struct zset_walk), value_is_tree, zset_walk_of, zset_walk_begin, zset_walk_step,              \
-            .end = zset_walk_end                                                                             \
-    }
+    {sizeof(struct zset_walk), value_is_tree,  zset_walk_of,                                                 \
+     zset_walk_begin,          zset_walk_step, .end = zset_walk_end}
 
 #endif

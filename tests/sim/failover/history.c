@@ -112,9 +112,9 @@ static void print_items(const struct items *items, struct buf *out) {
 }
 
 void history_print(const struct history *h, const struct items *stored, struct buf *out) {
-    static const char *const outcomes[] = {
-        [STEP_UNKNOWN] = "unknown", [STEP_REFUSED] = "refused", [STEP_NULL] = "null",
-        [STEP_TIMEOUT] = "timeout", [STEP_DONE] = "done",       [STEP_REPLY] = ""};
+    static const char *const outcomes[] = {[STEP_UNKNOWN] = "unknown", [STEP_REFUSED] = "refused",
+                                           [STEP_NULL] = "null",       [STEP_TIMEOUT] = "timeout",
+                                           [STEP_DONE] = "done",       [STEP_REPLY] = ""};
     for (const struct history_step *step = h->steps; step < h->steps + h->count; step++) {
         buf_printf(out, "%s%s", step == h->steps ? "" : "; ", key_operation_name(step->operation));
         if (key_operation_takes_token(step->operation)) buf_printf(out, " %" PRId64, step->token);

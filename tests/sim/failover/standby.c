@@ -9,7 +9,7 @@
 #define PATIENCE_US 15000000 /* of an operator, before a forced failover */
 #define POLL_US     50000
 
-#define FOR_EACH_AT(i, site) for (int i = (site)*SITE_SIZE; i < ((site) + 1) * SITE_SIZE; i++)
+#define FOR_EACH_AT(i, site) for (int i = (site) * SITE_SIZE; i < ((site) + 1) * SITE_SIZE; i++)
 
 static int random_below(struct world *w, int limit) {
     return (int)rng_below(&w->rng, (uint64_t)limit);

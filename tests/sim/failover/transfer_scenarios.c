@@ -14,7 +14,7 @@
 #define DISTANCE_US 3000 /* between shards, in each direction */
 #define FAILOVER_US 5000000
 
-#define FOR_SERVERS_OF(i, shard) for (int i = (shard)*SHARD_SERVERS; world_shard_of(i) == (shard); i++)
+#define FOR_SERVERS_OF(i, shard) for (int i = (shard) * SHARD_SERVERS; world_shard_of(i) == (shard); i++)
 
 static void delay_shard(struct world *w, int from, int to, uint32_t delay_us) {
     FOR_SERVERS_OF(i, from) {

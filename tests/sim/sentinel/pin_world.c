@@ -306,7 +306,7 @@ static void forget_safe_entries(struct world *w, struct group *g) {
     uint8_t safe = g->replicated < g->filed ? g->replicated : g->filed;
     bool is_source = g == &w->groups[SOURCE];
     uint8_t own = is_source ? w->written_at_source | LOCKED_WRITE
-                            : (uint8_t) ~(w->written_at_source | (FIRST_WRITE - 1));
+                            : (uint8_t)~(w->written_at_source | (FIRST_WRITE - 1));
     for (unsigned at = 0; at <= safe; at++)
         w->acknowledged |= g->journal[at].value & own;
     memmove(g->journal, g->journal + safe, (JOURNAL_MAX - safe) * sizeof(*g->journal));

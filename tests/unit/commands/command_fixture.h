@@ -59,7 +59,7 @@ struct fixture_form {
 int fixture_setup(void **state);
 int fixture_teardown(void **state);
 #define IN_FORM(test, form)                                                                                  \
-    { #test " (" #form ")", test, fixture_setup, fixture_teardown, (void *)(uintptr_t)&form }
+    {#test " (" #form ")", test, fixture_setup, fixture_teardown, (void *)(uintptr_t)&form}
 
 /* For the one fixture of a test program. */
 #define expect_told(...)               fixture_expect_told(&f, __VA_ARGS__)

@@ -127,7 +127,7 @@ static void a_large_command_leaves_no_memory_behind(void **state) {
     struct unit_observer observer = {.wanted = NOTIFY_ALL, .changed = ignore};
     unit_observe(&r->e.keyspace, &observer);
     struct slice *argv = mem_alloc((MEMBERS + 2) * sizeof(*argv));
-    char(*names)[8] = mem_alloc(MEMBERS * sizeof(*names));
+    char (*names)[8] = mem_alloc(MEMBERS * sizeof(*names));
     argv[0] = SLICE("MSET");
     for (size_t i = 0; i < MEMBERS; i++)
         argv[i + 1] = (struct slice){names[i], (size_t)snprintf(names[i], sizeof(*names), "%zu", i)};

@@ -662,9 +662,9 @@ static bool walk_once(struct engine *e, struct rng *rng, const char *spoiled) {
     struct walk_sink sink = sink_of(&seen);
     assert_true(walk_begin(&e->keyspace, &sink));
     assert_false(walk_begin(&e->keyspace, &sink));
-    static const char *const opening[128] = {
-        ['h'] = "HDEL %s nosuch",   ['s'] = "SREM %s nosuch",    ['z'] = "ZREM %s nosuch",
-        ['l'] = "LREM %s 0 nosuch", ['x'] = "XDEL %s 7777777-0", ['t'] = "APPEND %s more"};
+    static const char *const opening[128] = {['h'] = "HDEL %s nosuch",    ['s'] = "SREM %s nosuch",
+                                             ['z'] = "ZREM %s nosuch",    ['l'] = "LREM %s 0 nosuch",
+                                             ['x'] = "XDEL %s 7777777-0", ['t'] = "APPEND %s more"};
     if (spoiled) late_reads(); /* or it would notice */
     if (spoiled && spoiled[0] != 'k') engine_runf(e, opening[(int)spoiled[0]], spoiled);
     if (spoiled) spoil(e, spoiled);

@@ -179,7 +179,7 @@ static const char *const templates[] = {
 #define TEMPLATES (sizeof(templates) / sizeof(templates[0]))
 
 static void fill(struct rng *rng, const char *template, int64_t now_ms, struct buf *line) {
-    for (; *template; template ++) {
+    for (; *template; template++) {
         if (*template != '%') {
             buf_append_char(line, *template);
             continue;

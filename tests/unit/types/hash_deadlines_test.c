@@ -95,7 +95,7 @@ static void set(struct world *w, uint32_t number, bool keep) {
     }
 }
 
-static void delete (struct world *w, uint32_t number) {
+static void delete(struct world *w, uint32_t number) {
     char name[64];
     struct slice field = name_of(number, name);
     size_t deleted = 0;
@@ -263,7 +263,7 @@ static void step(struct world *w) {
     case 1:
     case 2: set(w, number, false); break;
     case 3: set(w, number, true); break;
-    case 4: delete (w, number); break;
+    case 4: delete(w, number); break;
     case 5: set_deadline(w, number, NONE); break;
     case 6: expire(w, rng_below(&w->rng, 2), rng_below(&w->rng, 6)); break;
     case 7: w->now_ms += (int64_t)rng_below(&w->rng, 20); break;

@@ -347,10 +347,10 @@ static void ask(struct call *call, const struct question *q) {
 }
 
 static void answer_type(struct reading *r, struct json_value v) {
-    static const char *const names[] = {
-        [JSON_NULL] = "null",    [JSON_BOOLEAN] = "boolean", [JSON_INTEGER] = "integer",
-        [JSON_FLOAT] = "number", [JSON_STRING] = "string",   [JSON_ARRAY] = "array",
-        [JSON_OBJECT] = "object"};
+    static const char *const names[] = {[JSON_NULL] = "null",       [JSON_BOOLEAN] = "boolean",
+                                        [JSON_INTEGER] = "integer", [JSON_FLOAT] = "number",
+                                        [JSON_STRING] = "string",   [JSON_ARRAY] = "array",
+                                        [JSON_OBJECT] = "object"};
     resp_bulk_cstr(r->call->reply, names[*v.at == TAG_UINT64 ? JSON_INTEGER : json_kind_of(v)]);
 }
 

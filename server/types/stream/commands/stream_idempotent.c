@@ -12,7 +12,7 @@
 #include "server/keyspace/request/call.h"
 
 #define EXPIRED_PER_RECORD 4
-#define KEEP_MIN_MS        1000 /* even if the entry is older than the duration; Redis expires once a second */
+#define KEEP_MIN_MS 1000 /* even if the entry is older than the duration; Redis expires once a second */
 
 struct stream_idmp_settings idempotent_settings(const struct call *call, const struct stream *s) {
     const struct keyspace_conf *conf = &call->keyspace->conf;

@@ -140,9 +140,9 @@ static void cmd_bitpos(struct call *call) {
 
 /* --- BITOP --- */
 
-static const char *const op_names[] = {
-    [BITS_AND] = "AND",   [BITS_OR] = "OR",       [BITS_XOR] = "XOR",     [BITS_NOT] = "NOT",
-    [BITS_DIFF] = "DIFF", [BITS_DIFF1] = "DIFF1", [BITS_ANDOR] = "ANDOR", [BITS_ONE] = "ONE"};
+static const char *const op_names[] = {[BITS_AND] = "AND",     [BITS_OR] = "OR",     [BITS_XOR] = "XOR",
+                                       [BITS_NOT] = "NOT",     [BITS_DIFF] = "DIFF", [BITS_DIFF1] = "DIFF1",
+                                       [BITS_ANDOR] = "ANDOR", [BITS_ONE] = "ONE"};
 
 static bool parse_op(struct slice word, enum bits_op *op) {
     for (unsigned i = 0; i < sizeof(op_names) / sizeof(op_names[0]); i++)
