@@ -2,8 +2,6 @@
 #ifndef TORC_UTILS_CHECK_BACKUP_H
 #define TORC_UTILS_CHECK_BACKUP_H
 
-#include <stdbool.h>
-
 /* Whether the path is a folder, or the manifest of a backup. */
 bool check_backup_is_one(const char *path);
 /* Returns whether the backup is complete and sound. Prints a line for each file. */

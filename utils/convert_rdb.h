@@ -2,8 +2,6 @@
 #ifndef TORC_UTILS_CONVERT_RDB_H
 #define TORC_UTILS_CONVERT_RDB_H
 
-#include <stdbool.h>
-
 struct convert_rdb {
     const char *output;    /* must not exist */
     bool for_valkey;       /* else for Redis; Torc reads both */

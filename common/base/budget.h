@@ -3,7 +3,6 @@
 #define TORC_BASE_BUDGET_H
 
 #include "common/base/clock.h"
-#include <stdbool.h>
 
 struct budget {
     uint64_t until_cycles;

@@ -8,8 +8,6 @@
 #ifndef TORC_BASE_FIBER_H
 #define TORC_BASE_FIBER_H
 
-#include <stdbool.h>
-
 struct fiber;
 
 struct fiber *fiber_create(void);

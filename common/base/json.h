@@ -7,7 +7,6 @@
 #define TORC_BASE_JSON_H
 
 #include "common/base/buf.h"
-#include <stdbool.h>
 
 struct json {
     struct buf text;

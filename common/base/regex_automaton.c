@@ -33,7 +33,7 @@ struct context {
     uint8_t before;   /* enum kind */
     bool had_matched; /* a lookaround, before the previous character */
 };
-_Static_assert(REGEX_LOOKAROUNDS_MAX <= 16, "each lookaround has a bit in the marks");
+static_assert(REGEX_LOOKAROUNDS_MAX <= 16, "each lookaround has a bit in the marks");
 
 struct state {
     uint16_t next[256], at_end; /* in UTF-8, only ASCII uses `next` */
@@ -62,7 +62,7 @@ struct regex_automaton {
     uint16_t *index_of; /* by thread; it lies behind `list` */
     uint16_t list[];
 };
-_Static_assert(REGEX_INSTRUCTIONS_MAX <= UINT16_MAX, "a thread has 16 bits");
+static_assert(REGEX_INSTRUCTIONS_MAX <= UINT16_MAX, "a thread has 16 bits");
 
 /* --- threads --- */
 

@@ -44,7 +44,7 @@ static inline unsigned class_of(size_t size) {
 static inline unsigned host_of(unsigned size_class) {
     return size_class > class_of(SLAB_FINE_MAX) ? size_class | (GROUP_CLASSES - 1) : size_class;
 }
-_Static_assert(SLAB_CLASSES % GROUP_CLASSES == 0, "the last class is a host");
+static_assert(SLAB_CLASSES % GROUP_CLASSES == 0, "the last class is a host");
 
 /* The shortest slab whose tail is at most that share of it, or else the best. */
 static uint8_t units_for(size_t stride, size_t tail_share) {
@@ -80,7 +80,7 @@ void slab_classes_init(struct slab_pool *pool) {
 
 /* --- chains of free objects --- */
 
-_Static_assert((SLAB_UNITS_MAX * SLAB_UNIT - 8) / SLAB_GRAIN + 1 <= UINT16_MAX, "a position has 16 bits");
+static_assert((SLAB_UNITS_MAX * SLAB_UNIT - 8) / SLAB_GRAIN + 1 <= UINT16_MAX, "a position has 16 bits");
 
 static inline uint16_t position_of(const struct slab *slab, const void *object) {
     return (uint16_t)(((const char *)object - slab_start(slab)) / SLAB_GRAIN + 1);
@@ -292,7 +292,7 @@ struct batched_chain {
     struct slab *slab; /* NULL: none */
     uint64_t objects;
 };
-static _Thread_local struct batched_chain *batch; /* inside slab_batch_frees, by a hash of the slab */
+static thread_local struct batched_chain *batch; /* inside slab_batch_frees, by a hash of the slab */
 
 __attribute__((noinline)) static void free_remotely(struct slab *slab, void *object) {
     if (slab->pool_id == SHARED_POOL_ID) {

@@ -12,7 +12,6 @@
 #define TORC_BASE_SLAB_H
 
 #include "common/base/mem.h"
-#include <stdbool.h>
 
 #define SLAB_MAX ((size_t)56 << 10) /* the heap adds a page to each allocation, a 16th of the next size */
 #define SLAB_FINE_MAX 1024          /* classes are 8 bytes apart up to this size */

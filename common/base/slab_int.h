@@ -58,11 +58,11 @@ struct slab {
     uint8_t state : 3, units : 5;
     uint8_t back; /* in each unit's descriptor: the distance to the slab's first unit */
 };
-_Static_assert(sizeof(struct slab) == 48, "there is one for each 16 KiB");
+static_assert(sizeof(struct slab) == 48, "there is one for each 16 KiB");
 
 enum slab_residence { SLAB_RESIDENT, SLAB_ABSENT, SLAB_RESIDENCES };
 typedef unsigned __int128 slab_unit_set;
-_Static_assert(SLAB_CHUNK_UNITS == 128, "one bit for each unit of a chunk");
+static_assert(SLAB_CHUNK_UNITS == 128, "one bit for each unit of a chunk");
 
 struct slab_chunk {
     slab_unit_set free[SLAB_RESIDENCES];

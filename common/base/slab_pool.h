@@ -5,7 +5,6 @@
 #ifndef TORC_BASE_SLAB_POOL_H
 #define TORC_BASE_SLAB_POOL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

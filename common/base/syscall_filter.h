@@ -4,7 +4,6 @@
 #ifndef TORC_BASE_SYSCALL_FILTER_H
 #define TORC_BASE_SYSCALL_FILTER_H
 
-#include <stdbool.h>
 #include <sys/stat.h>
 
 bool syscall_filter_is_active(void);

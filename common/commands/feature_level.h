@@ -7,7 +7,6 @@
 #ifndef TORC_COMMANDS_FEATURE_LEVEL_H
 #define TORC_COMMANDS_FEATURE_LEVEL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum feature_level {

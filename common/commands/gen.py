@@ -190,7 +190,7 @@ class Table:
                 word, parent = names[slot]
                 lo, hi = perfect_hash.words(word)
                 self.out.append("    [%d] = {0x%016xull, 0x%016xull, %d, %d, %d}," % (i, lo, hi, parent, len(word), slot))
-        self.out.append("};\n_Static_assert(COMMAND_HASH_SLOTS == %d && COMMAND_HASH_BUCKETS == %d, \"perfect_hash.py\");"
+        self.out.append("};\nstatic_assert(COMMAND_HASH_SLOTS == %d && COMMAND_HASH_BUCKETS == %d, \"perfect_hash.py\");"
                         % (perfect_hash.SLOTS, perfect_hash.BUCKETS))
 
     def names(self):

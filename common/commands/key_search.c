@@ -8,7 +8,7 @@
 #define SLOT_BITS        14
 #define FINGERPRINT_BITS 12
 #define POSITION_BITS    26
-_Static_assert(SLOT_CURSOR_FLAG >> (SLOT_BITS + FINGERPRINT_BITS + POSITION_BITS) == 1, "the fields fit");
+static_assert(SLOT_CURSOR_FLAG >> (SLOT_BITS + FINGERPRINT_BITS + POSITION_BITS) == 1, "the fields fit");
 
 struct slice slot_cursor_print(uint64_t cursor, char room[SLOT_CURSOR_CHARS_MAX]) {
     char tag[SLOTS_TAG_CHARS + 1];

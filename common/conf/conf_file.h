@@ -5,7 +5,6 @@
 
 #include "common/base/buf.h"
 #include "common/base/slice.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The text of a configuration error. */

@@ -8,7 +8,6 @@
 #ifndef TORC_COUNTERS_LIMITER_H
 #define TORC_COUNTERS_LIMITER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Limits, costs and periods in milliseconds (31 years) are at most this, so that nothing overflows. */

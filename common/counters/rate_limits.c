@@ -2,13 +2,13 @@
 #include "common/counters/rate_limits.h"
 #include "common/base/num.h"
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "a sliding window is stored as it lies in memory");
-_Static_assert(RATE_STATE_BYTES_MAX >= NUM_INT64_CHARS_MAX, "an integer fits too");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "a sliding window is stored as it lies in memory");
+static_assert(RATE_STATE_BYTES_MAX >= NUM_INT64_CHARS_MAX, "an integer fits too");
 
 #define WORDS_PER_LIMIT        4
 #define SYNTAX_ERROR           "ERR syntax error"
 #define RANGE_ERROR(name, min) "ERR " name " must be an integer from " #min " to 1000000000000"
-_Static_assert(LIMITER_MAX == 1000000000000, "RANGE_ERROR names it");
+static_assert(LIMITER_MAX == 1000000000000, "RANGE_ERROR names it");
 
 /* --- state --- */
 

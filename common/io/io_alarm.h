@@ -5,7 +5,6 @@
 #ifndef TORC_IO_ALARM_H
 #define TORC_IO_ALARM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <time.h>
 

@@ -6,7 +6,6 @@
 #ifndef TORC_IO_BOARD_H
 #define TORC_IO_BOARD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define IO_BOARD_CELLS     (1u << 19)

@@ -15,11 +15,11 @@
 
 /* One direction. Positions count bytes, and wrap. All four numbers are atomic. */
 struct shm_ring {
-    _Alignas(64) uint32_t written;
+    alignas(64) uint32_t written;
     uint32_t origin; /* a position that lies at bytes[0]; changes only while the ring is empty */
-    _Alignas(64) uint32_t released;
+    alignas(64) uint32_t released;
     uint32_t wants_space; /* the writer is to be notified of the next release */
-    _Alignas(64) char bytes[SHM_RING_BYTES];
+    alignas(64) char bytes[SHM_RING_BYTES];
 };
 
 struct shm_rings {

@@ -165,7 +165,7 @@ static bool pass_descriptors(struct shm_link *link, int rings_fd) {
     int fds[FD_COUNT] = {
         [FD_EVENT] = shm->events.fd, [FD_DOORBELL] = shm->doorbell_fd, [FD_RINGS] = rings_fd};
     size_t bytes = (rings_fd < 0 ? FD_RINGS : FD_COUNT) * sizeof *fds;
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof fds)] = {0};
+    alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof fds)] = {0};
     struct iovec slot = {&link->slot, sizeof link->slot};
     struct msghdr message = {
         .msg_iov = &slot, .msg_iovlen = 1, .msg_control = control, .msg_controllen = CMSG_SPACE(bytes)};
@@ -178,7 +178,7 @@ static bool pass_descriptors(struct shm_link *link, int rings_fd) {
 /* Returns 0 or an errno. A process that has run out of descriptors receives only some of them. */
 static int take_descriptors(struct shm_link *link) {
     int fds[FD_COUNT] = {-1, -1, -1};
-    _Alignas(struct cmsghdr) char control[CMSG_LEN(sizeof fds)];
+    alignas(struct cmsghdr) char control[CMSG_LEN(sizeof fds)];
     struct iovec slot = {&link->peer_slot, sizeof link->peer_slot};
     struct msghdr message = {
         .msg_iov = &slot, .msg_iovlen = 1, .msg_control = control, .msg_controllen = sizeof control};

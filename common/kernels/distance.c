@@ -227,7 +227,7 @@ VECTOR_INLINE double sum_doubles(struct operands in) {
     return doubles_rest(in, lanes[0]);
 }
 
-_Static_assert(KERNEL_COMPONENTS_MAX / LANES_32 * 255LL * 255 <= INT32_MAX, "a lane holds its sum");
+static_assert(KERNEL_COMPONENTS_MAX / LANES_32 * 255LL * 255 <= INT32_MAX, "a lane holds its sum");
 
 VECTOR_INLINE double sum_integers(struct operands in) {
     ints sums = {0};

@@ -5,7 +5,6 @@
 #ifndef TORC_KERNELS_KERNELS_H
 #define TORC_KERNELS_KERNELS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef TORC_KERNELS_LZF_H
 #define TORC_KERNELS_LZF_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

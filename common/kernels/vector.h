@@ -5,7 +5,6 @@
 #ifndef TORC_KERNELS_VECTOR_H
 #define TORC_KERNELS_VECTOR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

@@ -2,7 +2,6 @@
 #ifndef TORC_MEMORY_RESOURCE_H
 #define TORC_MEMORY_RESOURCE_H
 
-#include <stdbool.h>
 #include <string.h>
 
 enum resource { RESOURCE_MEMORY, RESOURCE_DISK, RESOURCES };

@@ -5,7 +5,6 @@
 #define TORC_RECORD_GENERATION_H
 
 #include "common/base/slice.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 #define GENERATION_TEXT_MAX    48

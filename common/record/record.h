@@ -56,7 +56,6 @@
 #include "common/record/move_plan.h"
 #include "common/record/pin_change.h"
 #include "common/slots/slot_map.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 #define RECORD_ID_LEN            40

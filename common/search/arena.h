@@ -25,6 +25,6 @@ struct slice search_arena_copy(struct search_arena *arena, struct slice bytes);
 void *search_arena_extend(struct search_arena *arena, void *array, size_t count, size_t element_size);
 /* Appends a zeroed element to an array that only this macro has grown, and yields its address. */
 #define SEARCH_APPEND(arena, array, count)                                                                   \
-    ((array) = search_arena_extend(arena, array, count, sizeof(__typeof__(*(array)))), &(array)[(count)++])
+    ((array) = search_arena_extend(arena, array, count, sizeof(typeof(*(array)))), &(array)[(count)++])
 
 #endif

@@ -2,8 +2,6 @@
 #ifndef TORC_SERVICE_ALIAS_H
 #define TORC_SERVICE_ALIAS_H
 
-#include <stdbool.h>
-
 /* If the path `program` ends in such a name, prints that program's form of version line, and returns true. */
 bool alias_print_version(const char *program);
 

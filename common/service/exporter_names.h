@@ -2,8 +2,6 @@
 #ifndef TORC_SERVICE_EXPORTER_NAMES_H
 #define TORC_SERVICE_EXPORTER_NAMES_H
 
-#include <stdbool.h>
-
 struct exporter_name {
     const char *field;  /* NULL ends a table */
     const char *metric; /* without "redis_"; NULL: the same as the field */

@@ -4,7 +4,6 @@
 #define TORC_SLOT_DIGEST_H
 
 #include "common/slots/slots.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The digest of the slots from 0 to `end` - 1, modulo 2^64. */

@@ -2,7 +2,7 @@
 #include "common/timeseries/reduce.h"
 #include <math.h>
 
-_Static_assert(sizeof(struct ts_cell) == 90, "its layout is part of the protocol");
+static_assert(sizeof(struct ts_cell) == 90, "its layout is part of the protocol");
 
 /* --- sums --- */
 

@@ -2,7 +2,6 @@
 #ifndef TORC_CTL_BACKUP_MOMENT_TEXT_H
 #define TORC_CTL_BACKUP_MOMENT_TEXT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Reads a time in any form that Torc prints, and a span, which counts back from `now`. A time is local unless

@@ -2,7 +2,6 @@
 #ifndef TORC_CTL_TAKEOVER_PROGRESS_H
 #define TORC_CTL_TAKEOVER_PROGRESS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct takeover_seen { /* zeroed at first */

@@ -2,8 +2,6 @@
 #ifndef TORC_CTL_DEPLOYMENT_IMAGE_H
 #define TORC_CTL_DEPLOYMENT_IMAGE_H
 
-#include <stdbool.h>
-
 const char *image_volume(void); /* NULL outside the image */
 /* In the image, advice must not name `down`: the container has usually ended with the error, and would
  * restart. */

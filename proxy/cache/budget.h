@@ -8,8 +8,6 @@
 #ifndef TORC_PROXY_CACHE_BUDGET_H
 #define TORC_PROXY_CACHE_BUDGET_H
 
-#include <stdbool.h>
-
 /* In commands. proxy/README.md states those of a shard. */
 struct budget_limits {
     int debt_max, savings_max, forgiven_per_period;

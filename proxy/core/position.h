@@ -2,7 +2,6 @@
 #ifndef TORC_PROXY_POSITION_H
 #define TORC_PROXY_POSITION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct position {

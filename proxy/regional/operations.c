@@ -6,7 +6,7 @@
 #include <float.h>
 #include <math.h>
 
-_Static_assert(LDBL_MANT_DIG >= 64, "a long double holds every 64-bit integer");
+static_assert(LDBL_MANT_DIG >= 64, "a long double holds every 64-bit integer");
 
 #define AMOUNT_MAX      0x1p53L
 #define VALUE_MAX       0x1p61L /* leaves room for a transaction of the largest amounts */

@@ -6,7 +6,7 @@
 
 #define LOOK_AHEAD_MAX 4096 /* commands */
 
-_Static_assert(PROXY_THREADS_MAX <= 64, "regional_table.waiting_threads has a bit for each");
+static_assert(PROXY_THREADS_MAX <= 64, "regional_table.waiting_threads has a bit for each");
 
 bool regional_matches(const struct regional *r, struct slice key) {
     const char *at = r->patterns.ptr, *end = at + r->patterns.len;

@@ -12,7 +12,6 @@
 #define TORC_PROXY_SCRIPT_ERRORS_H
 
 #include "common/base/buf.h"
-#include <stdbool.h>
 
 /* Returns whether the script may have run before this error, and removes the mark. If the server does not
  * mark, any error may be the script's, except those with the very words of a server's refusal. */

@@ -16,7 +16,7 @@
 #include "proxy/core/position.h"
 #include "proxy/core/thread.h"
 
-_Static_assert(TOPOLOGY_TEXT_MAX <= LOOKUP_HOST_MAX, "an address that the map has can be looked up");
+static_assert(TOPOLOGY_TEXT_MAX <= LOOKUP_HOST_MAX, "an address that the map has can be looked up");
 
 struct backend;
 struct request;

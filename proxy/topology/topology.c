@@ -83,7 +83,7 @@ void topology_return(const struct topology **topology) {
 }
 
 void topology_set_colocation(struct topology *t, const struct colocation *colocation) {
-    _Static_assert(COLOCATION_SLOTS_MAX / 2 < UINT8_MAX, "a set's number fits");
+    static_assert(COLOCATION_SLOTS_MAX / 2 < UINT8_MAX, "a set's number fits");
     must(!colocation_is_on(&t->colocation));
     colocation_copy(&t->colocation, colocation);
     COLOCATION_FOR(set, colocation) {

@@ -17,7 +17,6 @@
 #include "common/sites/confinement.h"
 #include "common/slots/slot_set.h"
 #include "common/slots/slots.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 #define TOPOLOGY_SHARDS_MAX   1024

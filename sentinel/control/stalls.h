@@ -4,7 +4,6 @@
 #ifndef TORC_SENTINEL_STALLS_H
 #define TORC_SENTINEL_STALLS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Zero-initialised at first. */

@@ -61,6 +61,6 @@ struct last_heartbeat {
     unsigned promised;      /* as in observed_state */
     int64_t down_us;        /* when the full down-after-milliseconds since then have passed */
 };
-_Static_assert(RECORD_MEMBERS_MAX <= 64, "`linked` has one bit per member");
+static_assert(RECORD_MEMBERS_MAX <= 64, "`linked` has one bit per member");
 
 #endif

@@ -3,7 +3,6 @@
 #ifndef TORC_SENTINEL_HEALTH_SPREAD_PLAN_H
 #define TORC_SENTINEL_HEALTH_SPREAD_PLAN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct spread_group {

@@ -27,7 +27,7 @@ static const struct shared_option {
 };
 #define OPTIONS (sizeof(options) / sizeof(options[0]))
 
-_Static_assert(OPTIONS <= sizeof(unsigned) * 8, "`unpublished` has one bit per option");
+static_assert(OPTIONS <= sizeof(unsigned) * 8, "`unpublished` has one bit per option");
 
 static int64_t get(const struct group_settings *g, const struct shared_option *o) {
     const char *field = (const char *)g + o->offset;

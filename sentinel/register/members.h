@@ -2,8 +2,6 @@
 #ifndef TORC_REGISTER_MEMBERS_H
 #define TORC_REGISTER_MEMBERS_H
 
-#include <stdbool.h>
-
 #define REGISTER_ID_LEN      40 /* hex digits */
 #define REGISTER_MEMBERS_MAX 15
 

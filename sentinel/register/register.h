@@ -32,7 +32,6 @@
 #include "common/base/buf.h"
 #include "common/base/slice.h"
 #include "sentinel/register/members.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 struct register_node;

@@ -3,7 +3,6 @@
 #ifndef TORC_SENTINEL_SHARED_COPY_H
 #define TORC_SENTINEL_SHARED_COPY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum shared_copy_state {

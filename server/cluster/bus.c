@@ -199,7 +199,7 @@ void bus_start_probing(struct bus *b) {
 }
 
 static void note_failures(struct bus *b, struct slice list, enum bus_health health) {
-    _Static_assert(BUS_ONLINE == 0, "a member that is not listed is online");
+    static_assert(BUS_ONLINE == 0, "a member that is not listed is online");
     while (list.len)
         map_put(&b->failures, slice_take_until(&list, ' '), (void *)(uintptr_t)health);
 }

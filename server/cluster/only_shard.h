@@ -14,7 +14,6 @@
 #ifndef TORC_CLUSTER_ONLY_SHARD_H
 #define TORC_CLUSTER_ONLY_SHARD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster;

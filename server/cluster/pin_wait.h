@@ -3,8 +3,6 @@
 #ifndef TORC_CLUSTER_PIN_WAIT_H
 #define TORC_CLUSTER_PIN_WAIT_H
 
-#include <stdbool.h>
-
 struct call;
 struct cluster;
 

@@ -5,7 +5,7 @@
 #define SORT_AT_ONCE 128
 #define DEPTH_MAX    96 /* only an order that was made to defeat the pivots gets so deep */
 
-_Thread_local struct pacer *pacer_here;
+thread_local struct pacer *pacer_here;
 
 void *pace_copy(void *to, const void *from, size_t bytes) {
     size_t at = 0;

@@ -15,7 +15,7 @@ struct pacer {
     ptrdiff_t left; /* elements until `due` is called, which renews this */
     void (*due)(struct pacer *pacer);
 };
-extern _Thread_local struct pacer *pacer_here; /* NULL outside a slice */
+extern thread_local struct pacer *pacer_here; /* NULL outside a slice */
 
 static inline bool pace_is_on(void) {
     return unlikely(pacer_here != NULL);

@@ -62,7 +62,7 @@ void feed_close(const struct database *db, struct slice key) {
 
 static bool close_if_opened_once(const struct database *db, struct slice key) {
     struct keyspace *ks = db->keyspace;
-    _Static_assert(offsetof(struct keyspace, feed) > 0, "the two values of a name differ");
+    static_assert(offsetof(struct keyspace, feed) > 0, "the two values of a name differ");
     struct slice name = open_name(db, key);
     return map_get(&ks->feed.open, name) == ks && map_remove(&ks->feed.open, name);
 }

@@ -8,7 +8,6 @@
 #include "common/base/slice.h"
 #include "common/slots/pins.h"
 #include "common/slots/slot_set.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 #define TXN_ANY_DB (-1) /* when a lock is looked up */

@@ -5,7 +5,6 @@
 #ifndef TORC_MODULE_MODULE_H
 #define TORC_MODULE_MODULE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct conf;

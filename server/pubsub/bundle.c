@@ -19,7 +19,7 @@
 #include <inttypes.h>
 
 #define SHARD_BITS 10
-_Static_assert(SLOT_MAP_SHARDS_MAX <= 1 << SHARD_BITS, "a stamp holds the number of any shard");
+static_assert(SLOT_MAP_SHARDS_MAX <= 1 << SHARD_BITS, "a stamp holds the number of any shard");
 #define STAMP_MAX ((uint64_t)1 << 62) /* of those that are received, so that the clock cannot overflow */
 
 #define FIRST_POSITION ((uint64_t)1 << 32)

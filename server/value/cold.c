@@ -14,8 +14,8 @@ struct payload {
 struct bodies {
     uint32_t sampled, exact;
 };
-_Static_assert(sizeof(struct payload) == ENTRY_COLD_BYTES, "every cold key pays for it");
-_Static_assert(TRAITS <= 16, "the entry's size holds them");
+static_assert(sizeof(struct payload) == ENTRY_COLD_BYTES, "every cold key pays for it");
+static_assert(TRAITS <= 16, "the entry's size holds them");
 
 static struct payload payload_of(const struct entry *e) {
     struct payload p;

@@ -73,7 +73,7 @@ void cold_record_encode(const struct entry *e, struct rdb_out *out) {
 
 void cold_record_encode_part(uint64_t tag, struct slice bytes, struct rdb_out *out) {
     struct header h = {.bytes = (uint32_t)(COLD_PART_HEAD_BYTES + bytes.len), .key_len = sizeof(tag)};
-    _Static_assert(sizeof(h) + sizeof(tag) == COLD_PART_HEAD_BYTES, "readers skip them");
+    static_assert(sizeof(h) + sizeof(tag) == COLD_PART_HEAD_BYTES, "readers skip them");
     rdb_out_clear(out);
     buf_append(&out->bytes, &h, sizeof(h));
     buf_append(&out->bytes, &tag, sizeof(tag));

@@ -2,7 +2,7 @@
 #include "server/value/in_use.h"
 #include "common/base/mem.h"
 
-_Thread_local struct map entries_in_use;
+thread_local struct map entries_in_use;
 
 static struct slice address_of(const struct entry *const *e) {
     return (struct slice){(const char *)e, sizeof(void *)};

@@ -8,7 +8,7 @@
 
 struct entry;
 
-extern _Thread_local struct map entries_in_use; /* address → number of readers */
+extern thread_local struct map entries_in_use; /* address → number of readers */
 
 size_t entry_reader_count(const struct entry *e);
 void entry_add_readers(const struct entry *e, int more);

@@ -148,7 +148,7 @@ enum dump_result dump_read(struct slice payload, struct slice key, const struct 
         if (status == RDB_EMPTY) rdb_fail(&in, "a collection without elements");
     }
     rdb_value_deinit(&value);
-    _Static_assert(sizeof(in.error) == DUMP_REASON_CHARS, "the reason fits");
+    static_assert(sizeof(in.error) == DUMP_REASON_CHARS, "the reason fits");
     if (reason) memcpy(reason, in.error, sizeof(in.error));
     return *out                                                     ? DUMP_OK
            : in.cause == RDB_UNSUPPORTED || in.cause == RDB_TOO_NEW ? DUMP_UNSUPPORTED

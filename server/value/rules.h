@@ -3,7 +3,6 @@
 #define TORC_VALUE_RULES_H
 
 #include "common/base/hash.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 #define FILTER_ERROR_MAX     0.25 /* a higher rate is lowered to this */

@@ -151,7 +151,7 @@ void sketch_put_chunk(const struct sketch_format *format, struct command_writer 
     COMMAND_PUT(w, slice_of(format->load_command), w->key, command_number(digits, (int64_t)iterator), bytes);
 }
 
-_Static_assert(SKETCH_BLOCK_BYTES == 8192, "digests, which never change, depend on where blocks end");
+static_assert(SKETCH_BLOCK_BYTES == 8192, "digests, which never change, depend on where blocks end");
 
 void sketch_digest_piece(struct value_digest *d, const void *piece) {
     digest_in_order(d, ((const struct sketch_piece *)piece)->bytes);

@@ -35,7 +35,7 @@ void value_digest_drop(struct value_digest *d) {
 }
 
 static XXH3_state_t *run_state(const struct value_digest *d) {
-    return (XXH3_state_t *)(void *)(d->run + -(uintptr_t)d->run % _Alignof(XXH3_state_t));
+    return (XXH3_state_t *)(void *)(d->run + -(uintptr_t)d->run % alignof(XXH3_state_t));
 }
 
 void digest_run(struct value_digest *d, struct slice bytes, bool last) {
@@ -44,7 +44,7 @@ void digest_run(struct value_digest *d, struct slice bytes, bool last) {
         return;
     }
     if (d->run == NULL) {
-        d->run = mem_zalloc(sizeof(XXH3_state_t) + _Alignof(XXH3_state_t));
+        d->run = mem_zalloc(sizeof(XXH3_state_t) + alignof(XXH3_state_t));
         XXH3_64bits_reset_withSeed(run_state(d), d->seed);
     }
     XXH3_64bits_update(run_state(d), bytes.ptr, bytes.len);

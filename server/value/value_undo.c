@@ -6,7 +6,7 @@
 #define OUTGROWN_BYTES_MIN ((size_t)1 << 20)
 #define MEMORY_SAMPLES     8
 
-_Thread_local struct map value_undo_attached;
+thread_local struct map value_undo_attached;
 
 void value_undo_attach(struct value_undo *u, const void *body) {
     map_put(&value_undo_attached, UNDO_BYTES(body), u);

@@ -50,7 +50,7 @@ void value_undo_deinit(struct value_undo *u, void (*dispose)(void *owner, struct
 
 /* --- finding the log --- */
 
-extern _Thread_local struct map value_undo_attached; /* by the address of a body */
+extern thread_local struct map value_undo_attached; /* by the address of a body */
 
 /* A type may also attach the log to a part of the value. It detaches whatever it frees or moves. */
 void value_undo_attach(struct value_undo *u, const void *body);

@@ -2,7 +2,6 @@
 #ifndef TORC_VECTOR_CANDIDATES_H
 #define TORC_VECTOR_CANDIDATES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -34,7 +34,7 @@ struct graph_node {
     uint16_t capacity; /* for links, in each layer */
     uint8_t level;
     bool is_linked; /* it is part of the graph, and not only stored */
-    _Alignas(8) char payload[];
+    alignas(8) char payload[];
 };
 
 struct graph {

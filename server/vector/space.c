@@ -5,10 +5,10 @@
 #include <math.h>
 
 #define SAME_TYPE(name) ((int)VECTOR_##name == (int)KERNEL_##name)
-_Static_assert(SAME_TYPE(FLOAT32) && SAME_TYPE(FLOAT64) && SAME_TYPE(BFLOAT16) && SAME_TYPE(FLOAT16) &&
-                   SAME_TYPE(INT8) && SAME_TYPE(UINT8),
-               "a type is passed to the kernels as it is");
-_Static_assert(VECTOR_DIMENSIONS_MAX <= KERNEL_COMPONENTS_MAX, "the kernels take any vector");
+static_assert(SAME_TYPE(FLOAT32) && SAME_TYPE(FLOAT64) && SAME_TYPE(BFLOAT16) && SAME_TYPE(FLOAT16) &&
+                  SAME_TYPE(INT8) && SAME_TYPE(UINT8),
+              "a type is passed to the kernels as it is");
+static_assert(VECTOR_DIMENSIONS_MAX <= KERNEL_COMPONENTS_MAX, "the kernels take any vector");
 
 static const size_t component_bytes[] = {[VECTOR_FLOAT32] = 4, [VECTOR_FLOAT64] = 8, [VECTOR_BFLOAT16] = 2,
                                          [VECTOR_FLOAT16] = 2, [VECTOR_INT8] = 1,    [VECTOR_UINT8] = 1};

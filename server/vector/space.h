@@ -3,7 +3,6 @@
 #ifndef TORC_VECTOR_SPACE_H
 #define TORC_VECTOR_SPACE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -22,7 +22,7 @@ struct nibbles {
     uint32_t code_sum;
     uint8_t codes[];
 };
-_Static_assert(offsetof(struct stored_vector, data) % _Alignof(struct nibbles) == 0, "it is read in place");
+static_assert(offsetof(struct stored_vector, data) % alignof(struct nibbles) == 0, "it is read in place");
 
 static double dot_of_nibbles(const struct stored_vector *a, const struct stored_vector *b, uint32_t count) {
     const struct nibbles *x = (const void *)a->data, *y = (const void *)b->data;

@@ -10,7 +10,6 @@
 #include <netinet/tcp.h>
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -45,7 +44,7 @@ static long key_count, interval_ns;
 static char value[VALUE_MAX + 1];
 static atomic_bool stopping;
 
-static _Noreturn void fail(const char *what) {
+[[noreturn]] static void fail(const char *what) {
     fprintf(stderr, "cluster_writer: %s\n", what);
     _exit(1);
 }

@@ -10,7 +10,6 @@
 #ifndef TORC_TESTS_SIM_SEEDS_H
 #define TORC_TESTS_SIM_SEEDS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define FAILURE_MAX 300

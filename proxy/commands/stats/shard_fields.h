@@ -2,8 +2,6 @@
 #ifndef TORC_PROXY_SHARD_FIELDS_H
 #define TORC_PROXY_SHARD_FIELDS_H
 
-#include <stdbool.h>
-
 enum field_rule {
     FIELD_SUM,
     FIELD_LIMIT,       /* a sum, but 0 (no limit) if any is 0 */

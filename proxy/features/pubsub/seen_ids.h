@@ -3,7 +3,6 @@
 #ifndef TORC_PROXY_SEEN_IDS_H
 #define TORC_PROXY_SEEN_IDS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -459,8 +459,8 @@ bool subscriptions_all(const struct client *c, bool (*is_so)(void *owner, struct
 }
 
 unsigned subscriptions_count(const struct client *c, enum subscription_kind kind) {
-    _Static_assert(SUBSCRIPTION_CHANNELS == (int)KIND_CHANNEL && SUBSCRIPTION_SHARDED == (int)KIND_SHARDED,
-                   "one order");
+    static_assert(SUBSCRIPTION_CHANNELS == (int)KIND_CHANNEL && SUBSCRIPTION_SHARDED == (int)KIND_SHARDED,
+                  "one order");
     return c->subscriber ? c->subscriber->count[kind] : 0;
 }
 

@@ -4,7 +4,6 @@
 
 #include "common/slots/slot_set.h"
 #include "proxy/topology/topology.h"
-#include <stdbool.h>
 
 /* Sets `out` to the slots whose primary differs between the replies. Returns false if there are none. */
 bool owners_differ(struct slice before, struct slice now, struct slot_set *out);

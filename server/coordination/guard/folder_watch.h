@@ -12,7 +12,6 @@
 #define TORC_GUARD_FOLDER_WATCH_H
 
 #include "common/failover/disk_wait.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 struct aof;

@@ -6,7 +6,6 @@
 #define TORC_GUARD_LEASE_H
 
 #include "common/failover/lease.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 /* With less than this left of the sentinels' lease, a renewal has been missed, and the replicas are asked. */

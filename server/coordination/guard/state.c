@@ -47,7 +47,7 @@ static const struct {
     [GUARD_FENCED_EXPIRED] = {"fenced primary, lease expired", MEMBER_FENCED,
                               TO(UNMANAGED) | TO(JOINING) | TO(PRIMARY_EXPIRED)},
 };
-_Static_assert(sizeof(states) / sizeof(*states) == GUARD_STATES, "every state has a row");
+static_assert(sizeof(states) / sizeof(*states) == GUARD_STATES, "every state has a row");
 
 bool guard_state_may_change(enum guard_state from, enum guard_state to) {
     return from == to || (states[from].successors & 1u << to);

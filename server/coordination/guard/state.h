@@ -3,7 +3,6 @@
 #define TORC_GUARD_STATE_H
 
 #include "common/failover/member_state.h"
-#include <stdbool.h>
 
 /* The unmanaged states come first, so that guard_state_is_managed is one comparison. */
 enum guard_state {

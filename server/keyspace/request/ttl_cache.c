@@ -20,7 +20,7 @@ struct __attribute__((packed)) stored_record {
     uint16_t day, slot;
     uint8_t is_permanent;
 };
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "a record is stored as it lies in memory");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "a record is stored as it lies in memory");
 
 /* --- the table --- */
 

@@ -17,7 +17,7 @@
 #define PORTS (UINT16_MAX + 1)
 
 enum cell { CELL_SHARE, CELL_ALLOTMENT, CELL_EVICTABLE, CELL_NEED, CELLS };
-_Static_assert((RESOURCES * PORTS) * CELLS <= IO_BOARD_CELLS, "each port has its cells");
+static_assert((RESOURCES * PORTS) * CELLS <= IO_BOARD_CELLS, "each port has its cells");
 
 #define ROWS_FOR(row, l) for (struct ledger_row *row = (l)->rows; row && row < (l)->rows + (l)->count; row++)
 

@@ -5,7 +5,6 @@
 #ifndef TORC_RECEIPTS_UNSENT_READS_H
 #define TORC_RECEIPTS_UNSENT_READS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

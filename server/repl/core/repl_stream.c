@@ -85,7 +85,7 @@ static void update_sink(struct repl_stream *s) {
 
 /* --- replication ids --- */
 
-_Static_assert(STREAM_ID_LEN == STREAM_EPOCH_ID_LEN, "ids with and without an epoch look alike");
+static_assert(STREAM_ID_LEN == STREAM_EPOCH_ID_LEN, "ids with and without an epoch look alike");
 
 static void new_id(struct repl_stream *s) {
     if (s->epoch) {

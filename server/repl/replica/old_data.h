@@ -12,8 +12,6 @@
 #ifndef TORC_REPL_OLD_DATA_H
 #define TORC_REPL_OLD_DATA_H
 
-#include <stdbool.h>
-
 enum old_data {
     OLD_DATA_SERVED,
     OLD_DATA_AWAITS_NEW,   /* the rest of the snapshot goes into a spool file */

@@ -83,7 +83,7 @@ struct reader {
     struct text unescaped;
 };
 
-static _Noreturn void fail(const struct reader *r, const char *at, const char *found) {
+[[noreturn]] static void fail(const struct reader *r, const char *at, const char *found) {
     luaL_error(r->L, "Expected %s but found %s at character %d", states[r->state].expected, found,
                (int)(at - r->text + 1));
     __builtin_unreachable();
@@ -168,7 +168,7 @@ static enum token identify(const struct reader *r, const char *at) {
 /* --- the automaton --- */
 
 /* A fault inside the token is reported rather than its being out of place. */
-static _Noreturn void reject(struct reader *r, const char *at, enum token token) {
+[[noreturn]] static void reject(struct reader *r, const char *at, enum token token) {
     if (token == STRING) read_string(r, at);
     if (token == NUMBER) read_number(r, at);
     fail(r, at, token_names[token]);

@@ -40,7 +40,7 @@ union word {
     double wide;
     float narrow; /* the lower half of `bits` */
 };
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the default byte order, and union word");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the default byte order, and union word");
 
 /* Returns false at the end of the format. `offset` is then the end of the last field. */
 static bool next_field(lua_State *L, struct cursor *c) {

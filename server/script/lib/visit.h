@@ -9,7 +9,6 @@
 
 #include "server/script/lib/order.h"
 #include "server/script/lua/text.h"
-#include <stdbool.h>
 
 enum visit_step { VISIT_VALUE, VISIT_KEY, VISIT_ARRAY_END, VISIT_MAP_END, VISIT_DONE };
 

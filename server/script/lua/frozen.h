@@ -8,7 +8,6 @@
 #define TORC_SCRIPT_FROZEN_H
 
 #include <luajit-2.1/lua.h>
-#include <stdbool.h>
 
 /* Replaces the table on top of the stack by its read-only view. */
 void frozen_make(lua_State *L);

@@ -4,7 +4,6 @@
 #define TORC_SCRIPT_KEY_INDEX_H
 
 #include <luajit-2.1/lua.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -85,7 +85,7 @@ static void *note_call(void *was_called, void *ptr, size_t old, size_t size) {
 }
 
 static bool accepts_allocator(void) {
-    static _Thread_local bool is_known, accepts;
+    static thread_local bool is_known, accepts;
     if (!is_known) lua_newstate(note_call, &accepts);
     is_known = true;
     return accepts;

@@ -7,7 +7,6 @@
 #include "common/base/panic.h"
 #include <luajit-2.1/lauxlib.h>
 #include <luajit-2.1/lua.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

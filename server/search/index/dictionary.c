@@ -17,8 +17,8 @@ static struct search_term **slot_of(const struct search_dictionaries *d, size_t 
 static size_t term_size(size_t len) {
     return offsetof(struct search_term, text) + len;
 }
-_Static_assert(offsetof(struct search_term, text) > 16 && sizeof(struct search_term) <= 32,
-               "the size class of an empty term holds the struct");
+static_assert(offsetof(struct search_term, text) > 16 && sizeof(struct search_term) <= 32,
+              "the size class of an empty term holds the struct");
 
 static size_t size_of(const struct search_term *term) {
     return term_size(term->len) + (term->has_spelling ? 1 + search_term_spelling(term).len : 0);

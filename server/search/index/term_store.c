@@ -25,7 +25,7 @@ static const char default_stop_words[] = "a an and are as at be but by for if in
                                          "such that the their then there these they this to was will with";
 
 enum part { PART_WORDS, PART_TAGS, PART_LONG_TAGS, PART_NONE };
-_Static_assert(PART_NONE == SEARCH_TERM_PARTS, "each part has a column");
+static_assert(PART_NONE == SEARCH_TERM_PARTS, "each part has a column");
 
 struct occurrence {
     uint32_t term, position, field;

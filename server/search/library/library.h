@@ -3,10 +3,8 @@
 #ifndef TORC_SEARCH_LIBRARY_H
 #define TORC_SEARCH_LIBRARY_H
 
-#include <stdbool.h>
-
 /* For a list of functions: their pointers in a struct, and the rows that fill that struct, named `api`. */
-#define SEARCH_LIBRARY_POINTER(name) __typeof__(name) *(name);
+#define SEARCH_LIBRARY_POINTER(name) typeof(name) *(name);
 #define SEARCH_LIBRARY_SYMBOL(name)  {#name, &api.name},
 
 struct search_symbol {

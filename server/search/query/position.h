@@ -19,7 +19,7 @@ static inline uint32_t search_state_document(uint64_t state) {
 /* An element of a group's `order`. That of a union is a heap by state, and that of an intersection is sorted
  * by estimate. */
 #define SEARCH_CHILD_BITS 24
-_Static_assert(SEARCH_QUERY_NODES_MAX < 1 << SEARCH_CHILD_BITS, "the number of a child fits");
+static_assert(SEARCH_QUERY_NODES_MAX < 1 << SEARCH_CHILD_BITS, "the number of a child fits");
 static inline uint32_t search_order_number(uint64_t element) {
     return element & ((1 << SEARCH_CHILD_BITS) - 1);
 }

@@ -43,7 +43,7 @@ static struct {
 static const struct search_symbol symbols[] = {FUNCTIONS(SEARCH_LIBRARY_SYMBOL){0}};
 static struct search_library library = {"GEOSHAPE", LIBRARY_GEOS, "libgeos-c1v5 or libgeos-c1t64",
                                         .symbols = symbols};
-static _Thread_local GEOSContextHandle_t geos;
+static thread_local GEOSContextHandle_t geos;
 
 const char *search_geometry_error(void) {
     const char *error = search_library_load(&library);
@@ -159,7 +159,7 @@ static bool boxes_allow(struct search_box outer, struct search_box inner, double
            outer.max.y >= high.y;
 }
 
-_Static_assert(SEARCH_SHAPE_YES == 1 && SEARCH_SHAPE_FAILED == 2, "the results of GEOS are verdicts");
+static_assert(SEARCH_SHAPE_YES == 1 && SEARCH_SHAPE_FAILED == 2, "the results of GEOS are verdicts");
 
 /* For a polygon that is not well inside. Where borders meet, GEOS may build a graph of all edges. But most
  * polygons that cross a border have a corner beyond it. */

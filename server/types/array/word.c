@@ -2,7 +2,7 @@
 #include "server/types/array/word.h"
 #include "common/base/slab.h"
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "a short text follows the lowest byte");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "a short text follows the lowest byte");
 
 /* The offset of the first byte that is no digit, apart from a leading minus. */
 static size_t integer_part(struct slice text) {

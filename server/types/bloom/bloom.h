@@ -33,7 +33,7 @@ struct __attribute__((packed)) bloom {
     uint32_t filter_count, options, expansion;
     struct bloom_filter filters[];
 };
-_Static_assert(sizeof(struct bloom) == 20 && sizeof(struct bloom_filter) == 53, "a stored format");
+static_assert(sizeof(struct bloom) == 20 && sizeof(struct bloom_filter) == 53, "a stored format");
 
 #define BLOOM_TIGHTENING 0.5
 

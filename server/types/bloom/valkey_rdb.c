@@ -14,7 +14,7 @@ struct __attribute__((packed)) prefix {
     uint64_t bytes;
     uint32_t hashes;
 };
-_Static_assert(sizeof(struct prefix) == BLOOM_VALKEY_SEED_AT, "the seed follows");
+static_assert(sizeof(struct prefix) == BLOOM_VALKEY_SEED_AT, "the seed follows");
 
 void bloom_valkey_put_piece(struct rdb_out *out, const struct sketch_piece *p) {
     const struct bloom *b = sketch_head(p->sketch);

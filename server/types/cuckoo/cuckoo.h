@@ -14,7 +14,7 @@ struct __attribute__((packed)) cuckoo {
     uint16_t bucket_size, iterations;
     uint16_t expansion; /* a power of two, or 0 if the filter does not grow */
 };
-_Static_assert(sizeof(struct cuckoo) == 38, "a stored format");
+static_assert(sizeof(struct cuckoo) == 38, "a stored format");
 
 enum cuckoo_result { CUCKOO_PRESENT, CUCKOO_ADDED, CUCKOO_FULL, CUCKOO_CANNOT_GROW };
 

@@ -9,9 +9,9 @@
 #define NODE_BYTES_TYPICAL 512
 #define FREED_AT_ONCE_MAX  64 /* nodes */
 
-_Static_assert(JSON_FLAT_BYTES_MAX <= sizeof(struct json_scratch) &&
-                   sizeof(struct json_scratch) <= COMPRESSIBLE_BYTES_MAX,
-               "every flat document can be compressed");
+static_assert(JSON_FLAT_BYTES_MAX <= sizeof(struct json_scratch) &&
+                  sizeof(struct json_scratch) <= COMPRESSIBLE_BYTES_MAX,
+              "every flat document can be compressed");
 
 static struct json_document *document_of(const struct entry *e) {
     return entry_encoding(e) == ENC_TREE ? entry_pointer(e) : NULL;

@@ -3,7 +3,6 @@
 #define BENCH_LOAD_TLS_H
 
 #include <openssl/ssl.h>
-#include <stdbool.h>
 
 struct tls {
     SSL *ssl;     /* NULL: the connection is in clear text */

@@ -2,8 +2,6 @@
 #ifndef TORC_TESTS_SIM_FAILOVER_PLANTED_RECEIPTS_H
 #define TORC_TESTS_SIM_FAILOVER_PLANTED_RECEIPTS_H
 
-#include <stdbool.h>
-
 struct keyspace;
 
 enum receipts_plant {

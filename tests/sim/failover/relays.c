@@ -20,12 +20,12 @@ const char *relays_site(void) {
     return is_on() ? "near" : "";
 }
 
-__typeof__(uplink_queue_site_option) __real_uplink_queue_site_option, __wrap_uplink_queue_site_option;
+typeof(uplink_queue_site_option) __real_uplink_queue_site_option, __wrap_uplink_queue_site_option;
 void __wrap_uplink_queue_site_option(struct connection *c, const char *name, const char *value) {
     __real_uplink_queue_site_option(c, name, is_on() && strcmp(value, "near") == 0 ? "far" : value);
 }
 
-__typeof__(uplink_take_note) __real_uplink_take_note, __wrap_uplink_take_note;
+typeof(uplink_take_note) __real_uplink_take_note, __wrap_uplink_take_note;
 void __wrap_uplink_take_note(struct uplink *u, struct slice line) {
     __real_uplink_take_note(u, line);
     used |= u->far.primary && u->state == UPLINK_UP;

@@ -3,7 +3,6 @@
 #ifndef TORC_TESTS_EXPLORE_H
 #define TORC_TESTS_EXPLORE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -6,7 +6,7 @@
 
 #define MB (UINT64_C(1) << 20)
 
-_Static_assert(sizeof(struct shm_rings) <= PROXY_LINK_BYTES, "the budget covers a connection's rings");
+static_assert(sizeof(struct shm_rings) <= PROXY_LINK_BYTES, "the budget covers a connection's rings");
 
 /* The figures are those of the manual. */
 static void assert_fits(const struct sizes_machine *m, unsigned replicas) {

@@ -15,7 +15,7 @@
 #include <float.h>
 #include <math.h>
 
-_Static_assert(LDBL_MANT_DIG >= 64, "a long double must hold every 64-bit integer");
+static_assert(LDBL_MANT_DIG >= 64, "a long double must hold every 64-bit integer");
 
 struct request {
     bool is_float, saturate, only_new_ttl;
@@ -44,7 +44,7 @@ static bool read_number(struct call *call, int64_t arg, const char *name, bool i
 }
 
 enum { BYINT, BYFLOAT, EX, PX, EXAT, PXAT, PERSIST, ENX, LBOUND, UBOUND, SATURATE, NX, XX, OPTIONS };
-_Static_assert(PXAT - EX == EXPIRY_PXAT - EXPIRY_EX, "the rows with a time are those of enum expiry_word");
+static_assert(PXAT - EX == EXPIRY_PXAT - EXPIRY_EX, "the rows with a time are those of enum expiry_word");
 static const struct keyword keywords[OPTIONS] = {
     [BYINT] = {"byint", true, .groups = 1 << BYINT},
     [BYFLOAT] = {"byfloat", true, .groups = 1 << BYINT},

@@ -10,7 +10,7 @@
 #include <math.h>
 
 static const struct ts_options *options_of(const struct call *call) {
-    _Static_assert(sizeof(struct ts_options) <= TYPE_OPTIONS_BYTES, "the options fit");
+    static_assert(sizeof(struct ts_options) <= TYPE_OPTIONS_BYTES, "the options fit");
     return (const void *)call->keyspace->conf.type_options[VALUE_TIMESERIES];
 }
 
