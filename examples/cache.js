@@ -15,6 +15,7 @@ async function cached(redis, key, compute) {
 
 // Keeps what `reader` has read, until Torc tells `listener` that it has changed. Both connections are used for nothing else.
 async function localCache(reader, listener) {
+  if (listener.options.protocol !== 2) throw new Error("The listener needs protocol: 2, because ioredis drops invalidations in RESP3.");
   const values = new Map();
   let tracking = true;
   listener.on("message", (channel, keys) => {
@@ -57,7 +58,7 @@ async function main(redis) {
   await redis.del("price:book");
   console.log("after a change:", await cached(redis, "price:book", query));
 
-  const connections = [redis.duplicate(), redis.duplicate()];
+  const connections = [redis.duplicate(), redis.duplicate({ protocol: 2 })];
   try {
     const local = await localCache(...connections);
     console.log("local:", await local.get("price:book"));

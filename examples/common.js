@@ -20,8 +20,8 @@ async function createIndex(redis, definition) {
 }
 
 // Calls main(redis) with a connection to REDIS_URL. A service would let ioredis reconnect; a demonstration should end.
-async function demonstrate(main) {
-  const redis = new Redis(process.env.REDIS_URL || "redis://127.0.0.1:6379", { retryStrategy: null });
+async function demonstrate(main, options = {}) {
+  const redis = new Redis(process.env.REDIS_URL || "redis://127.0.0.1:6379", { retryStrategy: null, ...options });
   redis.on("error", (error) => console.error(`${error.message}. Start Torc with "make run", or set REDIS_URL.`));
   try {
     await main(redis);

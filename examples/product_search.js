@@ -20,15 +20,15 @@ function queryFor(typed, maxPrice) {
 }
 
 async function find(redis, query, page = 0) {
-  const [total, ...flat] = await redis.call("FT.SEARCH", "products", query, "LIMIT", 10 * page, 10, "DIALECT", 2);
-  const products = flat.filter(Array.isArray).map(([, document]) => JSON.parse(document));
+  const { total_results: total, results } = await redis.call("FT.SEARCH", "products", query, "LIMIT", 10 * page, 10, "DIALECT", 2);
+  const products = results.map((result) => JSON.parse(result.extra_attributes.$));
   return { total, products };
 }
 
 async function brands(redis, query) {
   const steps = "GROUPBY 1 @brand REDUCE COUNT 0 AS count SORTBY 2 @count DESC DIALECT 2";
-  const [, ...rows] = await redis.call("FT.AGGREGATE", "products", query, ...steps.split(" "));
-  return rows.map(([, brand, , count]) => `${brand} (${count})`);
+  const { results } = await redis.call("FT.AGGREGATE", "products", query, ...steps.split(" "));
+  return results.map(({ extra_attributes: { brand, count } }) => `${brand} (${count})`);
 }
 
 async function main(redis) {
@@ -46,4 +46,4 @@ async function main(redis) {
   console.log("after the last shoe is sold,", show(await find(redis, query)));
 }
 
-if (require.main === module) demonstrate(main);
+if (require.main === module) demonstrate(main, { replyMapping: "resp3" });

@@ -20,11 +20,11 @@ function embed(text) {
 const MAX_DISTANCE = 0.2;
 
 async function lookUp(redis, tenant, vector) {
-  const [total, , fields] = await redis.call(
+  const { results } = await redis.call(
     "FT.SEARCH", "answers", "@tenant:{$tenant}=>[KNN 1 @vector $vector AS distance]",
     "PARAMS", 4, "tenant", tenant, "vector", vector, "RETURN", 2, "distance", "text", "DIALECT", 2);
-  if (total === 0) return null;
-  const [, distance, , text] = fields;
+  if (results.length === 0) return null;
+  const { distance, text } = results[0].extra_attributes;
   return Number(distance) <= MAX_DISTANCE ? text : null;
 }
 
@@ -52,4 +52,4 @@ async function main(redis) {
   await redis.call("FT.DROPINDEX", "answers", "DD");
 }
 
-if (require.main === module) demonstrate(main);
+if (require.main === module) demonstrate(main, { replyMapping: "resp3" });

@@ -3,8 +3,7 @@
 "use strict";
 const { once } = require("node:events");
 const net = require("node:net");
-const { promisify } = require("node:util");
-const aedes = require("aedes");
+const { Aedes } = require("aedes");
 const persistence = require("aedes-persistence-redis");
 const emitter = require("mqemitter-redis");
 const mqtt = require("mqtt");
@@ -15,12 +14,11 @@ const TOPICS = 30;
 const host = "127.0.0.1";
 const brokers = [];
 const clients = [];
-const call = (client, method, ...values) => promisify(client[method]).apply(client, values);
 
 async function startBroker() {
-  const broker = aedes({ mq: emitter({ host, port }), persistence: persistence({ host, port }) });
+  const broker = await Aedes.createBroker({ mq: emitter({ host, port }), persistence: persistence({ host, port }) });
   const server = net.createServer(broker.handle).listen(0, host);
-  await Promise.all([once(server, "listening"), once(broker.persistence, "ready")]);
+  await once(server, "listening");
   return server.address().port;
 }
 
@@ -34,13 +32,13 @@ async function connect(broker, options = {}) {
 }
 
 const messages = (prefix, length) => Array.from({ length }, (_, i) => `${prefix}/${i % TOPICS} ${i}`);
-const publish = (client, message, options) => call(client, "publish", ...message.split(" "), options);
+const publish = (client, message, options) => client.publishAsync(...message.split(" "), options);
 
 test("the brokers start", async () => brokers.push(await startBroker(), await startBroker()), TIMEOUT_MS);
 
 test("a burst over many topics reaches the clients of both brokers in order", async () => {
   const [sender, ...listeners] = await Promise.all([brokers[0], ...brokers].map((broker) => connect(broker)));
-  for (const listener of listeners) await call(listener, "subscribe", "home/#");
+  for (const listener of listeners) await listener.subscribeAsync("home/#");
   const sent = messages("home", 3000);
   await Promise.all(sent.map((message) => publish(sender, message, { qos: 0 })));
   for (const { received } of listeners) {
@@ -53,11 +51,11 @@ test("a burst over many topics reaches the clients of both brokers in order", as
 test("a session moves to the other broker, and gets the messages that it has missed", async () => {
   const session = { clientId: "phone", clean: false };
   const before = await connect(brokers[0], session);
-  await call(before, "subscribe", "alarm/#", { qos: 1 });
-  await call(before, "end");
+  await before.subscribeAsync("alarm/#", { qos: 1 });
+  await before.endAsync();
   const sender = await connect(brokers[0]);
   const witness = await connect(brokers[0]); // a message is stored before it is passed on
-  await call(witness, "subscribe", "alarm/#");
+  await witness.subscribeAsync("alarm/#");
   const sent = messages("alarm", TOPICS);
   for (const message of sent) {
     await Promise.all([once(witness, "message"), publish(sender, message, { qos: 1 })]);
@@ -67,4 +65,4 @@ test("a session moves to the other broker, and gets the messages that it has mis
   assert.deepEqual(received, sent);
 }, TIMEOUT_MS);
 
-run(() => Promise.all(clients.map((client) => call(client, "end", true))));
+run(() => Promise.all(clients.map((client) => client.endAsync(true))));

@@ -15,7 +15,7 @@ const addBulk = (first) => queue.addBulk(numbers(first, BULK).map((number) => ({
 
 // Leaves the same jobs as addBulk(), for a fraction of the CPU.
 async function copyBulk(first) {
-  const client = await queue.client;
+  const client = await queue.getBackend().client;
   const fields = await client.hgetall(queue.toKey(1));
   const ids = numbers(first + 1, BULK);
   await Promise.all(ids.map((id) => client.hset(queue.toKey(id), { ...fields, data: JSON.stringify({ number: id - 1 }) })));
@@ -48,13 +48,13 @@ test("a worker does the oldest jobs in order, while new ones arrive", async () =
 test("drain() deletes all waiting jobs in one script", async () => {
   await queue.drain();
   assert.deepEqual(await counts(), { wait: 0, active: 0, completed: TAKEN, failed: 0 });
-  assert.equal((await (await queue.client).keys("bull:mail:[0-9]*")).length, TAKEN);
+  assert.equal((await (await queue.getBackend().client).keys("bull:mail:[0-9]*")).length, TAKEN);
 }, TIMEOUT_MS);
 
 test("obliterate() deletes the queue with all its jobs", async () => {
   await addBulk(0);
   await queue.obliterate();
-  assert.deepEqual(await (await queue.client).keys("bull:*"), []);
+  assert.deepEqual(await (await queue.getBackend().client).keys("bull:*"), []);
 }, TIMEOUT_MS);
 
 run(() => queue.close());

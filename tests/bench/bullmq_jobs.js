@@ -14,7 +14,7 @@ function fail(error) {
 
 // Copies of one job take far less time than add().
 async function fill(backlog) {
-  const client = await queue.client;
+  const client = await queue.getBackend().client;
   const fields = await client.hgetall(queue.toKey((await queue.add("send", data)).id));
   for (let filled = 1; filled < backlog; filled += BULK) {
     const ids = Array.from({ length: Math.min(BULK, backlog - filled) }, (_, i) => filled + 1 + i);

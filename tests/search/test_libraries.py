@@ -1,6 +1,5 @@
 """Libraries that need JSON, search or the other types of Redis 8 work with nothing but an address. Each program in libraries/ uses one."""
 import pathlib
-import subprocess
 
 import pytest
 
@@ -18,8 +17,6 @@ def url_fixture(sandbox, shards, request):
 @pytest.mark.usefixtures("npm_packages")
 @pytest.mark.parametrize("program", sorted(PROGRAMS.glob("*.js")), ids=lambda path: path.stem)
 def test_javascript(sandbox, url, program):
-    if program.stem.startswith("lang") and int(subprocess.check_output(["node", "-p", "parseInt(process.versions.node)"])) < 20:
-        pytest.skip("LangChain needs Node.js 20")
     process = javascript.start_script(sandbox, program, {"REDIS_URL": url})
     assert process.wait() == 0 and process.log().endswith("passed\n"), process.log()
 

@@ -6,7 +6,7 @@ const { once } = require("events");
 const fs = require("fs");
 const http = require("http");
 const readline = require("readline");
-const { RedisStore } = require("connect-redis");
+const { RedisStore } = require("../../interop/connect_redis");
 const session = require("express-session");
 const { createClient } = require("redis");
 

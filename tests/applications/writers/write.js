@@ -2,7 +2,7 @@
 "use strict";
 const { randomBytes, randomInt, randomUUID } = require("crypto");
 const { Queue } = require("bullmq");
-const { RedisStore } = require("connect-redis");
+const { RedisStore } = require("../../interop/connect_redis");
 const { Cookie } = require("express-session");
 const { createClient } = require("redis");
 

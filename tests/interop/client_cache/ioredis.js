@@ -4,7 +4,7 @@ const Redis = require("ioredis");
 const { assert, port, test, until, run } = require("../check");
 const { localCache } = require("../../../examples/cache");
 
-const listener = new Redis({ port, host: "127.0.0.1" });
+const listener = new Redis({ port, host: "127.0.0.1", protocol: 2 });
 const reader = new Redis({ port, host: "127.0.0.1" });
 const writer = new Redis({ port, host: "127.0.0.1" });
 let asked = 0;
@@ -14,6 +14,8 @@ reader.get = (key) => {
   asked++;
   return get(key);
 };
+
+test("a listener in RESP3 is refused", () => assert.rejects(localCache(reader, writer), /protocol: 2/));
 
 test("another connection hears what changed", async () => {
   await writer.flushall();

@@ -1,11 +1,10 @@
 // node-redis with its own client-side cache.
 "use strict";
-const { createClient } = require("redis");
-const { BasicClientSideCache } = require("@redis/client/dist/lib/client/cache");
+const { BasicClientSideCache, createClient } = require("redis");
 const { assert, port, test, until, run } = require("../check");
 
 const cache = new BasicClientSideCache({ ttl: 0, maxEntries: 0 });
-const reader = createClient({ RESP: 3, socket: { port, host: "127.0.0.1" }, clientSideCache: cache });
+const reader = createClient({ socket: { port, host: "127.0.0.1" }, clientSideCache: cache });
 const writer = createClient({ socket: { port, host: "127.0.0.1" } });
 reader.on("error", () => {});
 writer.on("error", () => {});

@@ -29,7 +29,12 @@ test("a thousand keys, wherever they are", async () => {
 test("transactions in one slot, and an error for several", async () => {
   const replies = await cluster.multi().set("{u:1}name", "Ada").hSet("{u:1}cart", "apples", 3).get("{u:1}name").exec();
   assert.deepEqual(replies, ["OK", 1, "Ada"]);
-  await assert.rejects(cluster.mGet(["a", "b"]), /CROSSSLOT/);
+  await assert.rejects(cluster.sUnion(["a", "b"]), /CROSSSLOT/);
+  await assert.rejects((await cluster.getNodeClientForKey("a")).mGet(["a", "b"]), /CROSSSLOT/);
+});
+
+test("the library splits MGET by slots", async () => {
+  assert.deepEqual(await cluster.mGet(["key:1", "missing", "key:2"]), ["1", null, "2"]);
 });
 
 test("sharded channels", async () => {

@@ -8,7 +8,7 @@ const { port, test, until, run } = require("../check.js");
 const folder = process.env.TORC_CERTIFICATES;
 const socket = { port, tls: true, ca: fs.readFileSync(`${folder}/ca.crt`), cert: fs.readFileSync(`${folder}/node.crt`), key: fs.readFileSync(`${folder}/node.key`), checkServerIdentity: () => undefined, reconnectStrategy: false };
 const options = { username: "shop", password: "its-password", socket };
-const client = createClient(options);
+const client = createClient({ ...options, RESP: 2 });
 const ear = createClient({ ...options, RESP: 3 });
 client.on("error", () => {});
 ear.on("error", () => {});

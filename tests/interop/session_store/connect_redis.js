@@ -2,7 +2,7 @@
 "use strict";
 const http = require("node:http");
 const session = require("express-session");
-const { RedisStore } = require("connect-redis");
+const { RedisStore } = require("../connect_redis");
 const { createClient } = require("redis");
 const { assert, port, test, until, run } = require("../check");
 

@@ -73,7 +73,7 @@ async function main() {
     const client = await createClient({ url: process.env.REDIS_URL, RESP }).connect();
     ok((await client.moduleList()).some((module) => module.name === "search"));
     await documents(client);
-    if (RESP === 2) await search(client); // the library does not parse search's replies in RESP3
+    await search(client);
     await client.close();
   }
   console.log("passed");

@@ -24,7 +24,7 @@ async function use(client) {
 
 async function main() {
   for (const RESP of [2, 3]) {
-    const client = await createClient({ url: process.env.REDIS_URL, RESP, unstableResp3: true }).connect();
+    const client = await createClient({ url: process.env.REDIS_URL, RESP }).connect();
     await use(client);
     await client.close();
   }
