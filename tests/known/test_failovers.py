@@ -231,21 +231,20 @@ def test_a_lost_read_is_repeated_after_a_write_to_another_key_of_its_slot(sandbo
 
 # --- clients without the proxy ---
 
-@problem("In cluster mode, node-redis 5.8")
+@problem("In cluster mode with one shard, node-redis")
 @pytest.mark.usefixtures("npm_packages")
-def test_node_redis_finds_the_new_primary_after_a_crash(sandbox):
-    deployment = start(sandbox, members=2)
-    old = deployment.primary("two")
-    script = javascript.start_script(sandbox, pathlib.Path(__file__).with_name("node_redis_crash.cjs"),
-                                     {"SERVER": deployment.primary("one").address, "KEY": TWO}, stdin=subprocess.PIPE)
+def test_node_redis_gets_no_error_in_a_planned_failover(sandbox):
+    deployment = start(sandbox, shards=1, members=2)
+    script = javascript.start_script(sandbox, pathlib.Path(__file__).with_name("node_redis_handover.cjs"),
+                                     {"SERVER": deployment.primary("one").address}, stdin=subprocess.PIPE)
     sandbox.on_close(script.popen.stdin.close)
     wait_for_output(script, "connected")
-    deployment.set_down_after(1000, "two")
-    old.kill()
-    deployment.wait_for_failover(old)
-    type_line(script, "write")
+    new = deployment.hand_over("one")
+    count = new.run("GET", "count")
+    wait_until(lambda: new.run("GET", "count") != count or "failed" in script.log(), "a write reaches the new primary, or fails")
+    type_line(script, "end")
     assert script.wait() == 0, script.log()
-    expect(script.log().splitlines()[-1], right="written", known="not written")
+    expect(script.log().splitlines()[-1], right="no error", known="failed: Socket closed unexpectedly")
 
 
 @problem("With one shard, the former primary briefly answers reads")

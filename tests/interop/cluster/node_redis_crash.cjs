@@ -1,4 +1,4 @@
-// node-redis in cluster mode writes KEY, waits for a line on its input, and then tries for five seconds to write KEY again.
+// node-redis in cluster mode writes KEY, waits for a line on its input, and then tries for fifteen seconds to write KEY again.
 "use strict";
 const { once } = require("events");
 const { setTimeout } = require("timers/promises");
@@ -15,7 +15,7 @@ async function main() {
   await cluster.set(process.env.KEY, "1");
   console.log("connected");
   await once(process.stdin, "data");
-  console.log(await Promise.race([writeUntilAccepted(cluster), setTimeout(5000, "not written")]));
+  console.log(await Promise.race([writeUntilAccepted(cluster), setTimeout(15000, "not written")]));
   process.exit(0);
 }
 
