@@ -18,8 +18,8 @@ struct search_group {
     union search_reducer_state states[];
 };
 
-static struct search_group *find_group(struct search_flow *flow, struct search_group_stage *grouping,
-                                       struct search_value key) {
+static inline __attribute__((always_inline)) struct search_group *
+find_group(struct search_flow *flow, struct search_group_stage *grouping, struct search_value key) {
     uint64_t hash = search_map_hash(key, flow->seed);
     struct search_map **map = &grouping->by_key[hash >> (64 - SEARCH_GROUP_MAP_BITS)];
     struct search_map *entry = search_map_entry(map, &flow->arena, key, hash);
@@ -32,8 +32,10 @@ static struct search_group *find_group(struct search_flow *flow, struct search_g
     return entry->data = grouping->groups = group;
 }
 
-static void reduce_row(struct search_flow *flow, struct search_group_stage *grouping,
-                       struct search_group *group, struct search_row *row) {
+static inline __attribute__((always_inline)) void reduce_row(struct search_flow *flow,
+                                                             struct search_group_stage *grouping,
+                                                             struct search_group *group,
+                                                             struct search_row *row) {
     for (size_t i = 0; i < grouping->step->reducer_count; i++) {
         const struct search_reducer *reducer = &grouping->step->reducers[i];
         if (reducer->kind <= SEARCH_REDUCE_MAX) { /* these allocate nothing */
@@ -97,8 +99,7 @@ static __attribute__((noinline)) void reduce_combinations(struct search_flow *fl
     }
 }
 
-static __attribute__((flatten)) void push_group(struct search_flow *flow, struct search_stage *stage,
-                                                struct search_row *row) {
+static void push_group(struct search_flow *flow, struct search_stage *stage, struct search_row *row) {
     struct search_group_stage *grouping = (struct search_group_stage *)stage;
     size_t count = grouping->step->field_count, bytes = 0;
     struct search_value *values = grouping->key_values;
