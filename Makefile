@@ -73,7 +73,8 @@ CFLAGS_hot := -O3 -flto=auto $(TUNING)
 CFLAGS_warm := -O2 -flto=auto $(TUNING)
 CFLAGS_cold := -O1
 CFLAGS_release = $(CFLAGS_$(LEVEL)) -fPIE -fno-plt -pipe
-LDFLAGS_release := $(CFLAGS_hot) -rdynamic
+# Debian's gcc passes these two linker options by default, but other builds of gcc do not.
+LDFLAGS_release := $(CFLAGS_hot) -rdynamic -Wl,--build-id,--hash-style=gnu
 WARM := common/acl common/moves common/search ctl/transfer utils \
 	$(addprefix proxy/,features/blocking features/tracking commands/local commands/search commands/snapshot regional) \
 	$(addprefix server/,cluster keyspace/background keyspace/disk observe persist repl script search) \
