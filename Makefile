@@ -59,7 +59,7 @@ ARCH_CFLAGS := $(if $(filter-out x86_64%,$(TARGET))$(CFLAGS),-ffp-contract=off)
 FOREIGN := $(wildcard build/foreign/$(TARGET)/usr)
 ifneq ($(FOREIGN),)
 ARCH_CFLAGS += -isystem $(FOREIGN)/include/$(TARGET) -isystem $(FOREIGN)/include
-ARCH_LDFLAGS := -L$(FOREIGN)/lib/$(TARGET)
+ARCH_LDFLAGS := -L$(FOREIGN)/lib/$(TARGET) -Wl,-rpath-link,$(FOREIGN)/lib/$(TARGET)
 endif
 
 # gcc would copy small structs with wide loads, which stall behind the narrow stores that filled them. On x86 it would also
