@@ -73,8 +73,7 @@ CFLAGS_hot := -O3 -flto=auto $(TUNING)
 CFLAGS_warm := -O2 -flto=auto $(TUNING)
 CFLAGS_cold := -O1
 CFLAGS_release = $(CFLAGS_$(LEVEL)) -fPIE -fno-plt -pipe
-# Debian's gcc passes these two linker options by default, but other builds of gcc do not.
-LDFLAGS_release := $(CFLAGS_hot) -rdynamic -Wl,--build-id,--hash-style=gnu
+LDFLAGS_release := $(CFLAGS_hot) -rdynamic
 WARM := common/acl common/moves common/search ctl/transfer utils \
 	$(addprefix proxy/,features/blocking features/tracking commands/local commands/search commands/snapshot regional) \
 	$(addprefix server/,cluster keyspace/background keyspace/disk observe persist repl script search) \
@@ -103,7 +102,9 @@ CFLAGS_fuzz := -O1 -DTORC_DEBUG -DTORC_SANITIZED -fsanitize=fuzzer-no-link,addre
 LDFLAGS_fuzz := -fsanitize=address,undefined -rdynamic
 
 CFLAGS_ALL = $(COMMON_CFLAGS) $(ARCH_CFLAGS) $(CFLAGS_$(BUILD)) $(CFLAGS)
-LDFLAGS_ALL := $(LDFLAGS_$(BUILD)) $(ARCH_LDFLAGS) $(LDFLAGS)
+# Only some builds of gcc pass these two options by default. Without a build id, a newer ld puts the note that names the release
+# far into the file, where a running process does not look for it (common/base/version.c).
+LDFLAGS_ALL := -Wl,--build-id,--hash-style=gnu $(LDFLAGS_$(BUILD)) $(ARCH_LDFLAGS) $(LDFLAGS)
 COMPILE = $(CC) $(if $(filter yes,$(WERROR)),-Werror) $(CFLAGS_ALL)
 AR_LTO := $(if $(filter release,$(BUILD)),gcc-ar,ar)
 # STATIC_LIBS are linked statically if the system has them in that form. LIBS_FILE holds the resulting options.

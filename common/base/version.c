@@ -18,8 +18,8 @@
 #define RELEASE TORC_VERSION "+" TORC_COMMIT
 #endif
 
-/* An ELF note. Linkers put those right behind the file's headers, and strip keeps them. So a running process
- * can tell which release is installed without starting it. */
+/* An ELF note. Linkers put it beside the build id, right behind the file's headers, and strip keeps it. So a
+ * running process can tell which release is installed without starting it. */
 static const struct release_note {
     Elf64_Nhdr header;
     char owner[8];

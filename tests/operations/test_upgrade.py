@@ -443,3 +443,10 @@ def lasting_files(process_folder):
             if int(path.name) > 2 and not os.readlink(path).startswith("/"):
                 found.append(path.name)
     return found
+
+
+@pytest.mark.quick
+def test_a_process_finds_the_release_in_its_installed_program(sandbox):
+    """That depends on where the linker has put the note."""
+    words = sandbox.server().connect().run("SHUTDOWN", "RESTART", "CHECK")
+    assert words[words.index(b"installed") + 1].startswith(VERSION.encode())
