@@ -56,7 +56,7 @@ static void enqueue_for_only_shard(struct client *c, const struct command_spec *
         refuse(c, spec, " with several shards. Send it outside the transaction");
         return;
     }
-    transaction_need_only_shard(c);
+    transaction_need_only_shard(c, command_searches_keys(spec) && c->servers->map->can_migrate);
     transaction_queue(c, spec, text, (struct places){PLACE_NONE, false});
 }
 

@@ -100,6 +100,15 @@ def test_rules_survive_moves_and_pins(sandbox, rng):
         compare(connections, reads_of_all(workload))
 
 
+@pytest.mark.parametrize("query", [("TS.MRANGE", "-", "+", "FILTER", "all=yes"), ("DBSIZE",)], ids=["mrange", "dbsize"])
+def test_a_query_that_was_queued_with_one_shard_runs_with_two(sandbox, rng, query):
+    deployment, workload = start_shards(sandbox, 1), Workload(rng, tags=False)
+    connections = [deployment.proxy.connect(), sandbox.server().connect()]
+    compare(connections, [*workload.setup(), ("MULTI",), workload.write(), query])
+    deployment.order("add-shard", new_shard(deployment, "added"))
+    compare(connections, [("EXEC",)])
+
+
 def test_planned_failovers_of_either_series_lose_no_bucket(sandbox):
     deployment, (source, destination, _) = start(sandbox, 2)
     client, end = deployment.proxy.connect(), 0

@@ -38,6 +38,7 @@ struct transaction {
     bool parted;                    /* by the server's map, its keys are on several shards */
     char at[TOPOLOGY_TEXT_MAX + 1]; /* the owner that MOVED named; "": none did */
     bool has_scripts, follows_links, reads_unnamed_keys, needs_only_shard;
+    bool cannot_cross; /* it needs the only shard, and a coordinator is no substitute */
     bool has_handlers, runs_before, sets_before; /* said of its queued commands (phases.h) */
     struct places places;                        /* of the watched keys and the queued commands */
     uint64_t epoch;        /* of the map at its start; `places` may be wrong for a later one */
@@ -179,8 +180,9 @@ static bool publishes_anywhere(struct client *c, const struct command_spec *spec
     return u && u->identity.in_cluster;
 }
 
-void transaction_need_only_shard(struct client *c) {
+void transaction_need_only_shard(struct client *c, bool can_cross) {
     c->transaction->needs_only_shard = true;
+    c->transaction->cannot_cross |= !can_cross;
 }
 
 /* An EXEC whose script was undone has to renew its watches, which a server of an older release answers with
@@ -525,8 +527,7 @@ static void send_watched(struct thread *thread, void *transaction, struct slice 
         return;
     }
     if (c) watches_take_own(&t->watched, c);
-    if (has_failed || !across_is_possible(c) ||
-        (t->needs_only_shard && topology_shards(c->servers->map) != 1))
+    if (has_failed || !across_is_possible(c) || (t->cannot_cross && topology_shards(c->servers->map) != 1))
         finish_as_changed(t);
     else
         send_across(t);
@@ -569,7 +570,7 @@ static bool doubts_null(struct transaction *t, struct slice reply) {
 static void go_on_parted(struct transaction *t) {
     if (t->watches)
         finish_as_changed(t);
-    else if (t->needs_only_shard)
+    else if (t->cannot_cross)
         finish(t, SLICE("-EXECABORT Transaction discarded because there are several shards now\r\n"));
     else
         send_across(t);
@@ -848,7 +849,10 @@ static void run_exec(struct client *c, const struct command_spec *spec, const st
         client_reply_error(c, "ERR EXEC without MULTI");
         return;
     }
-    t->spoiled |= t->needs_only_shard && topology_shards(c->servers->map) != 1;
+    if (t->needs_only_shard && topology_shards(c->servers->map) != 1) {
+        t->spoiled |= t->cannot_cross || !across_is_possible(c);
+        t->places = (struct places){PLACE_CROSS, true};
+    }
     if (t->places.first == PLACE_NONE) t->places.first = t->channel_place;
     if (t->spoiled || is_lost(c) || (t->count == 0 && !is_conditional(t))) {
         struct resp_writer *reply = client_reply_begin(c);

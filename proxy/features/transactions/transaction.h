@@ -38,8 +38,8 @@ void transaction_queue_amended(struct client *c, const struct command_spec *spec
 void transaction_queue_select(struct client *c, const struct command_spec *spec, struct slice text, int db);
 /* Takes an EXEC with conditions, whose keys are at `places`, before it is judged. It may come again. */
 void transaction_set_conditions(struct client *c, const struct slice *argv, int argc, struct places places);
-/* EXEC will abort if there are several shards by then. */
-void transaction_need_only_shard(struct client *c);
+/* If there are several shards by then, EXEC goes to a coordinator, or aborts unless `can_cross`. */
+void transaction_need_only_shard(struct client *c, bool can_cross);
 /* Whether EXEC must wait for the client's earlier requests, and its later ones for EXEC. */
 bool transaction_runs_alone(const struct client *c);
 /* Whether EXEC can begin the client's batch, or be added to it (batch.h). */
