@@ -331,7 +331,8 @@ $(KERNEL_UNIT_TEST): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(BASIC_UNIT_HELPERS) $
 # mold links the many test programs several times faster. It is not for torc-ctl, which has two libraries with names in common.
 ifeq ($(filter release arm64,$(BUILD)),)
 $(OUT)/tests/%_test: LDFLAGS_ALL += $(if $(MOLD),-fuse-ld=mold)
-MOLD := $(shell command -v mold)
+# Debian 13's mold cannot read the linker scripts that come with gcc 16.
+MOLD := $(shell echo 'int main(void) {}' | $(WITH_PATH) $(CC) -fuse-ld=mold -x c - -o /dev/null >/dev/null 2>&1 && echo yes)
 endif
 $(OUT)/tests/unit/ctl/balance_test: $(call obj,ctl/scaling/balance.c)
 $(OUT)/tests/unit/ctl/bursts_test: $(call obj,ctl/backup/bursts.c)
