@@ -4,7 +4,7 @@
 #     docker build -t torc:redis --target redis .     starts as Redis's and Valkey's official images do, and replaces them
 FROM debian:bookworm-slim AS build
 WORKDIR /src
-# It fetches the compiler, of which Debian has only older versions.
+# Debian's gcc is too old, so deps/toolchain fetches GCC 16 with micromamba.
 COPY --from=mambaorg/micromamba:2 /bin/micromamba /usr/local/bin/
 COPY . .
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates git make && make deb
