@@ -79,7 +79,7 @@ WARM := common/acl common/moves common/search ctl/transfer utils \
 	$(addprefix server/,cluster keyspace/background keyspace/disk observe persist repl script search) \
 	$(addprefix server/coordination/,fresh guard migration settlement transaction transfer)
 COLD := ctl sentinel proxy/commands/stats \
-	$(addprefix common/,backup conf connection failover health http record service shared sites view) \
+	$(addprefix common/,backup base/version conf connection failover health http record service shared sites view) \
 	$(addprefix server/,acl/commands coordination/shared observe/debug observe/info)
 $(foreach path,$(WARM),$(OUT)/obj/$(path)%o): LEVEL := warm
 $(foreach path,$(COLD),$(OUT)/obj/$(path)%o): LEVEL := cold
@@ -141,7 +141,9 @@ GENERATED_OBJ := $(patsubst $(GEN)/%.c,$(OUT)/obj/gen/%.o,$(filter %.c,$(GENERAT
 
 , := ,
 obj = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
-COMMON_LIB := $(OUT)/libtorc-common.a
+VERSION_OBJ := $(OUT)/obj/common/base/version.o
+COMMON_ARCHIVE := $(OUT)/libtorc-common.a
+COMMON_LIB := $(VERSION_OBJ) $(COMMON_ARCHIVE)
 SERVER_LIB := $(if $(SERVER_SRC),$(OUT)/libtorc-server.a)
 PROXY_LIB := $(if $(PROXY_SRC),$(OUT)/libtorc-proxy.a)
 PROXY_LIBS := -lyaml # what it stands on
@@ -183,13 +185,13 @@ programs: $(addprefix $(OUT)/,$(PROGRAMS)) $(if $(filter release,$(BUILD)),$(add
 FLAGS_FILE := $(OUT)/flags
 $(shell mkdir -p $(OUT); echo '$(CC) $(CFLAGS_ALL)' | cmp -s - $(FLAGS_FILE) || echo '$(CC) $(CFLAGS_ALL)' > $(FLAGS_FILE))
 
-# Only version.c knows the commit, so a new commit compiles one file.
+# Only version.c knows the commit. It stays out of the libraries, so a new commit does not repeat their link-time optimisation.
 ifndef TORC_COMMIT
 TORC_COMMIT := $(shell packaging/commit)
 endif
 $(shell echo '$(TORC_COMMIT)' | cmp -s - $(OUT)/commit || echo '$(TORC_COMMIT)' > $(OUT)/commit)
-$(OUT)/obj/common/base/version.o: $(OUT)/commit
-$(OUT)/obj/common/base/version.o: CFLAGS_ALL += -DTORC_COMMIT='"$(TORC_COMMIT:-dirty=)"' -DTORC_DIRTY=$(if $(filter %-dirty,$(TORC_COMMIT)),1,0)
+$(VERSION_OBJ): $(OUT)/commit
+$(VERSION_OBJ): CFLAGS_ALL += -DTORC_COMMIT='"$(TORC_COMMIT:-dirty=)"' -DTORC_DIRTY=$(if $(filter %-dirty,$(TORC_COMMIT)),1,0)
 
 # Missing or old packages are named before anything is generated or compiled.
 PROBE_FLAGS := $(ARCH_CFLAGS) $(CFLAGS) $(ARCH_LDFLAGS) $(LDFLAGS)
@@ -267,13 +269,13 @@ define link
 	@mv -f $@.part $@
 endef
 
-$(COMMON_LIB): $(call obj,$(COMMON_SRC)) $(GENERATED_OBJ) $(LLHTTP_OBJ)
+$(COMMON_ARCHIVE): $(filter-out $(VERSION_OBJ),$(call obj,$(COMMON_SRC))) $(GENERATED_OBJ) $(LLHTTP_OBJ)
 	$(archive)
 ifeq ($(BUILD)$(findstring clang,$(CC)),release)
 # Link-time optimisation is most of the build. With gcc, a partial link does it once for a library, and not again for each of its programs.
-$(OUT)/obj/server.o: $(call obj,$(SERVER_SRC)) $(COMMON_LIB) $(OUT)/obj/hot_functions.ld
+$(OUT)/obj/server.o: $(call obj,$(SERVER_SRC)) $(COMMON_ARCHIVE) $(OUT)/obj/hot_functions.ld
 $(OUT)/obj/server.o: private LAYOUT := -ffunction-sections -T $(OUT)/obj/hot_functions.ld
-$(OUT)/obj/proxy.o: $(call obj,$(PROXY_SRC)) $(COMMON_LIB)
+$(OUT)/obj/proxy.o: $(call obj,$(PROXY_SRC)) $(COMMON_ARCHIVE)
 $(OUT)/obj/server.o $(OUT)/obj/proxy.o:
 	@echo "  LINK  $@"
 	@$(CC) $(CFLAGS_release) $(CFLAGS) -r -flinker-output=nolto-rel $(LAYOUT) -o $@.part $(filter-out %.ld,$^)
