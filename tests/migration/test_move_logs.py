@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from lib import Deployment, wait_until
+from lib import Deployment, succeeds, wait_until
 from lib.datasets import run_tool
 from lib.moves import slot_of, wait_for_plan
 from lib.process import Process
@@ -80,6 +80,29 @@ def test_moved_keys_survive_crashes_whichever_member_has_the_latest_snapshot(san
         wait_until(lambda: not any(server.info("cluster")["cluster_kept_keys"] for server in deployment.servers), "no key is hidden")
     assert deployment.proxy.client(db=5).exists("{a}own") == (latest != "none")
     deployment.order("verify")
+
+
+def test_moved_keys_survive_a_snapshot_between_the_election_and_the_replay(sandbox):
+    """A new primary may not write before it has a lease. A pause prolongs that moment, in which its replica can already sync."""
+    deployment = start(sandbox, members=2)
+    targets, sentinel, expected = deployment.groups["two"], deployment.sentinels[0], values(deployment)
+    move(deployment)
+    epoch = deployment.epoch("two")
+    sentinel.pause()
+    for server in targets:
+        server.kill()
+    for server in targets:
+        server.start()
+        server.run("CLIENT", "PAUSE", 600000, "WRITE")
+    sentinel.resume()
+    wait_until(lambda: deployment.epoch("two") > epoch, "the target has elected a primary")
+    synced = "has all that its primary had, in epoch %d" % deployment.epoch("two")
+    wait_until(lambda: any(synced in server.log() for server in targets), "the replica has synced")
+    for server in targets:
+        wait_until(lambda server=server: succeeds(server.client().save), "the member has saved data of the new epoch")
+        assert not server.info("keyspace")
+    crash(deployment, targets)
+    assert values(deployment) == expected
 
 
 def test_a_log_outlasts_an_earlier_snapshot_and_yields_to_a_later_one(sandbox):

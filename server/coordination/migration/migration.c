@@ -533,7 +533,7 @@ static bool update_replay(struct migration *m) {
     if (replays) set_moving(m, CLUSTER_NOT_MOVING, 0);
     move_replay_set_active(&m->replay, replays);
     m->busy |= replays;
-    if (replays && may_write(m) && !m->replay.is_under_way) move_replay_work(&m->replay);
+    if (replays) move_replay_begin(&m->replay);
     return replays;
 }
 

@@ -195,6 +195,27 @@ static bool is_outdated(const struct move_replay *r, const struct move_log_head 
            (!r->is_under_way && data_epoch(r) > head->epoch);
 }
 
+/* Gives up logs until the next one can be applied. Returns false if none is left. */
+static bool choose_log(struct move_replay *r) {
+    while (r->next < r->count) {
+        if (r->files[r->next].is_damaged) {
+            give_up_log(r, "it is empty or damaged");
+        } else if (has_other_data(r)) {
+            give_up_log(r, "the snapshot was replaced by one from elsewhere");
+        } else if (is_outdated(r, &r->files[r->next].head)) {
+            give_up_log(r, "the shard has gone on without it");
+        } else {
+            write_under_way(r, true);
+            return true;
+        }
+    }
+    return false;
+}
+
+void move_replay_begin(struct move_replay *r) {
+    if (!r->is_under_way) (void)choose_log(r);
+}
+
 bool move_replay_waits(const struct move_replay *r) {
     return r->reader && (r->reader->is_job_out || decoder_waits(&r->reader->decoder));
 }
@@ -206,20 +227,12 @@ static bool has_work(const struct move_replay *r) {
 void move_replay_work(struct move_replay *r) {
     struct budget budget = budget_of(r->parts, WORK_US);
     while (has_work(r) && budget_allows(&budget)) {
-        if (r->reader) {
+        if (r->reader)
             step_reader(r);
-        } else if (r->next == r->count) {
-            write_under_way(r, false);
-        } else if (r->files[r->next].is_damaged) {
-            give_up_log(r, "it is empty or damaged");
-        } else if (has_other_data(r)) {
-            give_up_log(r, "the snapshot was replaced by one from elsewhere");
-        } else if (is_outdated(r, &r->files[r->next].head)) {
-            give_up_log(r, "the shard has gone on without it");
-        } else {
-            write_under_way(r, true);
+        else if (choose_log(r))
             open_reader(r);
-        }
+        else
+            write_under_way(r, false);
     }
 }
 

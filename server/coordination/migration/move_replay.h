@@ -39,6 +39,9 @@ bool move_replay_is_needed(struct move_replay *r);
 void move_replay_check_last_move(struct move_replay *r);
 /* Holds all commands, or releases them and interrupts the replay. */
 void move_replay_set_active(struct move_replay *r, bool active);
+/* Sets `is_under_way` if a log can be applied. Call it at the promotion, even during a pause or without a
+ * lease: in a snapshot of the new epoch, data without that item counts as used by clients. */
+void move_replay_begin(struct move_replay *r);
 /* Whether it waits for a disk. */
 bool move_replay_waits(const struct move_replay *r);
 /* Works for about a millisecond, between units. */
