@@ -36,7 +36,7 @@ def test_each_old_part_is_named(tmp_path):
 def test_an_ordinary_user_lacks_a_package(tmp_path, package, in_apt, has_sudo, outcome):
     sudo = f'case "$*" in tee*) cat ;; *"install {package}") touch {tmp_path}/done ;; esac'
     done = install(tmp_path, "build", "cluster", id="echo 1000", gcc="false", sudo=sudo if has_sudo else "false", apt_get="echo lists",
-                   apt_cache="echo Candidate: 1" if in_apt else "",
+                   apt_cache=r"shift; printf '%s:\n  Candidate: 1\n' $*" if in_apt else "",
                    dpkg_query=f'case $3 in {package}) [ -e {tmp_path}/done ] || exit 1 ;; esac; echo installed')
     assert f"{outcome} {package}\n" in done.stdout + done.stderr and done.returncode == (outcome == "installed first:"), done
 
