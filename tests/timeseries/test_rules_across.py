@@ -109,6 +109,19 @@ def test_a_query_that_was_queued_with_one_shard_runs_with_two(sandbox, rng, quer
     compare(connections, [("EXEC",)])
 
 
+@pytest.mark.parametrize("is_changed", [False, True], ids=["unchanged", "changed"])
+def test_a_watch_guards_a_query_that_was_queued_with_one_shard(sandbox, is_changed):
+    deployment = start_shards(sandbox, 1)
+    connection, keys = deployment.proxy.connect(), ["watched:%d" % i for i in range(8)]
+    for command in ("WATCH", *keys), ("MULTI",), ("SET", "result", 1), ("DBSIZE",):
+        assert connection.run(*command) in (b"OK", b"QUEUED")
+    deployment.order("add-shard", new_shard(deployment, "added"))
+    if is_changed:
+        deployment.proxy.run("SET", key_on(deployment, "added", "watched"), 1)
+    assert connection.run("EXEC") == (None if is_changed else [b"OK", 1])
+    assert deployment.proxy.run("EXISTS", "result") == (not is_changed)
+
+
 def test_planned_failovers_of_either_series_lose_no_bucket(sandbox):
     deployment, (source, destination, _) = start(sandbox, 2)
     client, end = deployment.proxy.connect(), 0
