@@ -1,4 +1,5 @@
 """Free disk space, on real file systems: the warnings, and docs/operations/space.md's way out of a full disk."""
+import itertools
 import os
 import re
 
@@ -249,8 +250,9 @@ def test_a_deployment_recovers(sandbox, disks):
     _, machine, disk = deploy_on_disk(sandbox, disks, 40, shards=2)
     machine.up()
     values = store(machine.client(), 60)
-    overwrite_until_refused(machine.client(), values)
-    disk.fill()  # the file system may have freed a rest, which a repeated write would get
+    for key in itertools.takewhile(lambda _: disk.free_bytes() > MB, list(values) * 20):
+        assert machine.client().set(key, values[key])
+    disk.fill()  # before a write fails: each retry of one takes the rest of the space for a moment, so this could miss it
     overwrite_until_refused(machine.client(), values)
     wait_until(lambda: "Recover from a full disk" in machine.ctl("check", check=False).stdout, "check names the procedure")
     assert "torc-ctl reclaim" in machine.ctl("down", check=False).stdout
