@@ -2,6 +2,7 @@
 or on the machines of a Network."""
 import contextlib
 import os
+import pathlib
 import signal
 import subprocess
 
@@ -22,6 +23,16 @@ def running_in(folder):
             if os.path.samefile("/proc/%d/cwd" % pid, folder / path.stem):
                 found[path.stem] = pid
     return found
+
+
+def kill_with_parent(pid):
+    """A detached `torc-ctl up` would start the process again, and outlive the test."""
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        parent = int(pathlib.Path("/proc/%d/stat" % pid).read_text(encoding="utf-8").rpartition(")")[2].split()[1])
+        if pathlib.Path("/proc/%d/comm" % parent).read_text(encoding="utf-8") == "torc-ctl\n":
+            os.kill(parent, signal.SIGKILL)
+    with contextlib.suppress(ProcessLookupError):
+        os.kill(pid, signal.SIGKILL)
 
 
 class Machine:
@@ -73,7 +84,7 @@ class Machine:
             if done.returncode == 2:  # releases up to 0.4.0 have no --force
                 done = self.ctl("down", check=False)
             for pid in self.pids().values():
-                os.kill(pid, signal.SIGKILL)
+                kill_with_parent(pid)
             assert done.returncode == 0, done.stdout
 
 
