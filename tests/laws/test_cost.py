@@ -7,7 +7,7 @@ from laws.ledger import Ledger
 from laws.subjects import choose
 from matrix.registry import is_debug
 
-pytestmark = pytest.mark.fixed_slots
+pytestmark = [pytest.mark.fixed_slots, pytest.mark.no_save_points]  # a snapshot would add its instructions to those of a command
 
 
 def test_cost_follows_the_work(sandbox, rng):
