@@ -83,14 +83,17 @@ class Deployment:
             for group in self.groups:
                 self.set_down_after(10000, group)
         wait_until(self.is_bootstrapped, "the sentinels have finished the bootstrap")
-        self.start_proxy(self.proxy)
+        self.with_sentinels(self.proxy).start()
         wait_until(self.takes_shared_changes, "the servers take changes of users and options")
         self.wait_for_writes()
         return self
 
-    def start_proxy(self, proxy):
+    def with_sentinels(self, proxy):
         proxy.options += ["--sentinels", self.sentinel_addresses(), "--sentinels-map", proxy.folder / "map"]
-        return proxy.start().wait_for_map()
+        return proxy
+
+    def start_proxy(self, proxy):
+        return self.with_sentinels(proxy).start().wait_for_map()
 
     def monitor_options(self):
         words = []

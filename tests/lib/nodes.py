@@ -10,7 +10,7 @@ import redis.retry
 from .peers import module_options
 from .process import Process
 from .resp import Connection
-from .wait import TIMEOUT_S, succeeds, wait_until
+from .wait import TIMEOUT_S, wait_until
 
 TRANSPORT_OPTIONS = {"shm": [], "tcp": ["--shared-memory", "no"]}[os.environ.get("TORC_TEST_TRANSPORT", "shm")]
 
@@ -171,6 +171,6 @@ class Proxy(Node):
         return transport + (["--server-tls", "yes", "--sentinel-tls", "yes"] if self.tls else [])
 
     def wait_for_map(self):
-        """Without a map file, a proxy answers before its sentinels have named the shards."""
-        wait_until(lambda: succeeds(self.client().ping), "%s has its map" % self.name)
+        """Without a map file, a proxy answers before its sentinels have named the shards. In its first seconds, it even says PONG."""
+        wait_until(lambda: self.info("shards")["proxy_shards"], "%s has its map" % self.name)
         return self
