@@ -252,7 +252,8 @@ def test_a_deployment_recovers(sandbox, disks):
     values = store(machine.client(), 60)
     for key in itertools.takewhile(lambda _: disk.free_bytes() > MB, list(values) * 20):
         assert machine.client().set(key, values[key])
-    disk.fill()  # before a write fails: each retry of one takes the rest of the space for a moment, so this could miss it
+    # Fill the disk before any write fails. A server that retries a write holds the last free blocks for a moment, and then frees them.
+    disk.fill()
     overwrite_until_refused(machine.client(), values)
     wait_until(lambda: "Recover from a full disk" in machine.ctl("check", check=False).stdout, "check names the procedure")
     assert "torc-ctl reclaim" in machine.ctl("down", check=False).stdout

@@ -10,6 +10,7 @@ import redis
 import yaml
 
 from . import ports
+from .stops import parent_of
 from .wait import TIMEOUT_S
 
 SERVERS_MAX = 8  # on one machine
@@ -28,7 +29,7 @@ def running_in(folder):
 def kill_with_parent(pid):
     """A detached `torc-ctl up` would start the process again, and outlive the test."""
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        parent = int(pathlib.Path("/proc/%d/stat" % pid).read_text(encoding="utf-8").rpartition(")")[2].split()[1])
+        parent = parent_of(pid)
         if pathlib.Path("/proc/%d/comm" % parent).read_text(encoding="utf-8") == "torc-ctl\n":
             os.kill(parent, signal.SIGKILL)
     with contextlib.suppress(ProcessLookupError):
