@@ -4,7 +4,7 @@ import re
 import pytest
 from known.problem import expect, expect_at_most, problem
 from known.setups import ONE, TWO, has_input, refuse_new_connections, second_proxy, send, start
-from lib import succeeds, wait_until
+from lib import wait_until
 from lib.moves import slot_of, start_move, wait_for_plan
 from lib.transactions import count, send_multi
 from proxy.test_signals import stalled
@@ -79,7 +79,6 @@ def test_the_subscribers_of_the_old_proxy_process_are_counted(sandbox, fourth_re
     old = sandbox.proxy("--threads", 1, start=False)
     old.program = str(fourth_release / "torc-proxy")
     deployment.start_proxy(old)
-    wait_until(lambda: succeeds(old.run, "GET", ONE), "the old proxy has its map")
     listeners = [listen(old, "SUBSCRIBE", "news") for _ in range(3)]
     expect_at_most(len(listeners) - deployment.proxy.run("PUBLISH", "news", "text"), 0, "omitted subscribers", ceiling=2)
 

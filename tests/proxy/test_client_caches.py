@@ -2,7 +2,7 @@
 import select
 
 import pytest
-from lib import Deployment, wait_until
+from lib import Deployment
 from lib.moves import start_move, wait_for_plan
 from lib.resp import encode, replies
 from lib.scaling import CLUSTER_MODE
@@ -73,7 +73,6 @@ def test_the_target_of_a_redirect_has_the_invalidation_of_an_answered_write(sand
     deployment = deploy(sandbox)
     other = sandbox.proxy("--threads", 2, start=False)
     deployment.start_proxy(other)
-    wait_until(lambda: "shard0" in other.info("shards"), "the proxy has its map")
     for proxy in (deployment.proxy, other, other, other):
         listener = proxy.connect()
         target = listener.run("CLIENT", "ID")
@@ -138,7 +137,6 @@ def test_a_target_at_another_proxy_hears_that_a_silent_primary_was_replaced(sand
     deployment = Deployment(sandbox, {"one": 3}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE).start(replicate=False)
     other = sandbox.proxy("--threads", 1, start=False)
     deployment.start_proxy(other)
-    wait_until(lambda: "shard0" in other.info("shards"), "the proxy has its map")
     listener = deployment.proxy.connect()
     target = listener.run("CLIENT", "ID")
     listener.run("SUBSCRIBE", "__redis__:invalidate")

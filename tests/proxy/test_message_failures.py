@@ -25,7 +25,6 @@ def start(sandbox, groups, *options, program=None):
     deployment.start(replicate=False)
     far = sandbox.proxy("--threads", 1, "--request-timeout", 60000, start=False)
     deployment.start_proxy(far)
-    wait_until(lambda: "shard0" in far.info("shards"), "the proxy has its map")
     return deployment, far
 
 

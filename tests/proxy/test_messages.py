@@ -89,7 +89,6 @@ def add_proxy(deployment, *options, program=None):
     proxy = deployment.sandbox.proxy("--threads", 1, "--request-timeout", 60000, *options, start=False)
     proxy.program = program or proxy.program
     deployment.start_proxy(proxy)
-    wait_until(lambda: "shard0" in proxy.info("shards"), "the proxy has its map")
     return proxy
 
 

@@ -24,7 +24,6 @@ def start(sandbox, *options, old_server=None, old_proxy=None):
     other = sandbox.proxy("--threads", 1, "--request-timeout", 60000, *options, start=False)
     other.program = old_proxy or other.program
     deployment.start_proxy(other)
-    wait_until(lambda: "shard0" in other.info("shards"), "the proxy has its map")
     return deployment, other
 
 
