@@ -8,7 +8,8 @@ from lib.wait import succeeds
 
 pytestmark = pytest.mark.fixed_slots
 
-OPTIONS = ["--appendonly", "yes", "--transaction-trace-bytes", "64kb", "--enable-debug-command", "yes"]
+# Without `always`, a killed primary can lack an entry that the standby has. Its group then waits for an operator.
+OPTIONS = ["--appendonly", "yes", "--appendfsync", "always", "--transaction-trace-bytes", "64kb", "--enable-debug-command", "yes"]
 
 
 def write(deployment, *groups):
