@@ -8,7 +8,7 @@ from lib.wait import succeeds
 
 pytestmark = pytest.mark.fixed_slots
 
-# Without `always`, a killed primary can lack an entry that the standby has. Its group then waits for an operator.
+# With `appendfsync everysec`, a killed primary can lack an entry that the standby has. The shard then waits for a forced failover.
 OPTIONS = ["--appendonly", "yes", "--appendfsync", "always", "--transaction-trace-bytes", "64kb", "--enable-debug-command", "yes"]
 
 
