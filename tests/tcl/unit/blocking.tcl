@@ -169,12 +169,13 @@ start_server {tags {blocking}} {
         set rd [redis_deferring_client]
         set rd2 [redis_deferring_client]
         $rd bzpopmin z 0
-        $rd exists z
+        $rd get n ;# not z: a turn may end within the other client's pipeline
         wait_for_blocked_client
+        r set n later
         $rd2 write [format_command zadd z 1 a][format_command exists z][format_command zadd z 1 b][format_command zcard z]
         $rd2 flush
         assert_equal {1 0 1 1} [list [$rd2 read] [$rd2 read] [$rd2 read] [$rd2 read]]
-        assert_equal {{z a 1} 1} [list [$rd read] [$rd read]]
+        assert_equal {{z a 1} later} [list [$rd read] [$rd read]]
         $rd close
         $rd2 close
         r del z

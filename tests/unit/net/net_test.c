@@ -276,6 +276,17 @@ static void waiters_are_served_within_the_batch(void **state) {
     world_expect(w, 3, "+OK\r\n+QUEUED\r\n*1\r\n:2\r\n:0\r\n:1\r\n:0\r\n");
 }
 
+/* The simulated turn has no time limit, so the whole pipeline runs before the woken client's next request. */
+static void a_woken_client_goes_on_after_the_batch(void **state) {
+    struct world *w = *state;
+    world_connect_peer(w, 0);
+    world_connect_peer(w, 1);
+    world_say(w, 0, "BZPOPMIN z 0\r\nEXISTS z\r\n");
+    world_say(w, 1, "ZADD z 1 a\r\nEXISTS z\r\nZADD z 1 b\r\nZCARD z\r\n");
+    world_expect(w, 1, ":1\r\n:0\r\n:1\r\n:1\r\n");
+    world_expect(w, 0, "*3\r\n$1\r\nz\r\n$1\r\na\r\n$1\r\n1\r\n:1\r\n");
+}
+
 static void a_woken_reply_waits_with_its_waker(void **state) {
     struct world *w = *state;
     promise(w);
@@ -434,6 +445,7 @@ int main(void) {
         TEST(http_is_refused_and_told_once_a_minute),
         TEST(blocked_clients_go_on_in_order),
         TEST(waiters_are_served_within_the_batch),
+        TEST(a_woken_client_goes_on_after_the_batch),
         TEST(a_woken_reply_waits_with_its_waker),
         TEST(the_end_of_a_blocked_client_is_noticed),
         TEST(errors_wait_behind_a_blocked_command),
