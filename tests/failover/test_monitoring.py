@@ -134,7 +134,7 @@ def test_wrong_passwords_are_named(sandbox):
     deployment.servers[1].client().config_set("masterauth", "wrong")
     deployment.order("--server-password", "servers", "create", plan)
     wait_for_problem(deployment, "problem", "masterauth password is wrong", "CONFIG SET masterauth")
-    deployment.servers[1].client().config_set("masterauth", "servers")
+    deployment.servers[1].retrying_client().config_set("masterauth", "servers")
     wait_until_well(deployment)
 
 
