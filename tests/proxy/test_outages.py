@@ -5,6 +5,7 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import itertools
+import re
 import threading
 import time
 
@@ -418,6 +419,35 @@ def test_a_pipeline_that_waits_without_a_limit_holds_up_no_other_client(sandbox,
     other.socket.settimeout(TIMEOUT_S + SLACK_S)
     other.send("GET", "{rq:a}page")
     assert read_or_error(other).startswith("CLUSTERDOWN")
+
+
+def start_without_health_checks(sandbox, threads):
+    deployment = Deployment(sandbox, dict.fromkeys("ab", 1), use_ctl=True, server_options=CLUSTER_MODE)
+    deployment.proxy.options = ["--threads", threads, "--health-check-interval", 0]
+    return deployment.start(replicate=False)
+
+
+def wait_until_noticed(deployment, group):
+    wait_until(lambda: re.search("Shard '%s' .* is down" % group, deployment.proxy.log()), "the proxy notices the outage")
+
+
+def test_workers_are_served_on_threads_that_have_not_noticed_the_loss(sandbox):
+    """Only the first thread meets the outage, because it checks the keys for all workers."""
+    deployment = start_without_health_checks(sandbox, 4)
+    lost, healthy = (key_on(deployment, group) for group in "ab")
+    workers = {"{%s}%d" % (healthy, n): deployment.proxy.connect() for n in range(16)}
+    for queue, worker in workers.items():
+        worker.send("BLPOP", lost, queue, 0)
+    wait_until(lambda: deployment.proxy.info("clients")["blocked_clients"] == len(workers), "all workers are blocked")
+    deployment.primary("a").kill()
+    wait_until_noticed(deployment, "a")
+    for queue in workers:
+        deployment.proxy.run("RPUSH", queue, "job")
+    wait_until(lambda: deployment.primary("b").run("EXISTS", *workers) < len(workers), "the first worker is served")
+    began = time.monotonic()
+    for queue, worker in workers.items():
+        assert worker.read() == [queue.encode(), b"job"]
+    assert time.monotonic() - began < TIMEOUT_S - 1, "some workers have waited for the lost shard a second time"
 
 
 def test_no_member_of_a_batch_runs_after_its_client_was_dropped(sandbox):

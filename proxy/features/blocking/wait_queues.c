@@ -55,6 +55,7 @@ struct message {
     struct ticket *ticket; /* refcounted */
     enum report report;    /* to the first thread */
     enum wait_event event; /* from it */
+    uint64_t lost_shards;  /* with WAIT_TRY */
 };
 
 struct wait_queues {
@@ -92,15 +93,17 @@ static struct message *message_create(struct ticket *t, bool (*visit)(void *memb
 static bool on_event(void *member, struct crew_call *call) {
     const struct clients *c = member;
     const struct message *m = LIST_OWNER(call, struct message, call);
-    if (m->ticket->waiter && !c->thread->closing) c->wait_queues->handler(m->ticket->waiter, m->event);
+    if (m->ticket->waiter && !c->thread->closing)
+        c->wait_queues->handler(m->ticket->waiter, m->event, m->lost_shards);
     message_destroy(call);
     return false;
 }
 
-static void post(struct wait_queues *q, struct ticket *t, enum wait_event event) {
+static struct message *post(struct wait_queues *q, struct ticket *t, enum wait_event event) {
     struct message *m = message_create(t, on_event);
     m->event = event;
     list_append(&q->outbox, &m->link);
+    return m;
 }
 
 static void flush(struct wait_queues *q) {
@@ -119,7 +122,7 @@ static void flush(struct wait_queues *q) {
 #define STAKES_FOR(s, t) for (struct stake *s = (t)->stakes; s < (t)->stakes + (t)->command.key_count; s++)
 
 struct shards {
-    uint64_t bits; /* upstream.bit of the shards that a try needs */
+    uint64_t bits, lost; /* upstream.bit of the shards that a try needs, and of those that it leaves out */
     bool is_any_down, prevents_try;
 };
 
@@ -130,7 +133,11 @@ static struct shards shards_of(const struct wait_queues *q, const struct ticket 
         const struct upstream *u =
             servers_owner(s, router_key_place(&s->router, t->db, t->argv[t->command.first_key + i]));
         found.is_any_down |= upstream_is_unavailable(u);
-        if (u == NULL || (upstream_is_lost(u) && blocking_command_may_omit_keys(&t->command))) continue;
+        if (u == NULL) continue;
+        if (upstream_is_lost(u) && blocking_command_may_omit_keys(&t->command)) {
+            found.lost |= u->bit;
+            continue;
+        }
         found.bits |= u->bit;
         found.prevents_try |= upstream_is_unavailable(u);
     }
@@ -209,7 +216,7 @@ static void serve(struct wait_queues *q, struct awaited_key *key) {
         } else {
             t->shards = shards.bits;
             set_woken(q, t);
-            post(q, t, WAIT_TRY);
+            post(q, t, WAIT_TRY)->lost_shards = shards.lost & ~shards.bits; /* shards can share a bit */
         }
     }
     if (is_held_up) awaited_key_check(key, OVERDUE_US);

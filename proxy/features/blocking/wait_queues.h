@@ -24,7 +24,9 @@ enum wait_event {
     WAIT_GATHERED, /* all its keys are on one shard; repeated each second while it sleeps */
 };
 
-typedef void wait_event_handler(struct waiter *w, enum wait_event event);
+/* `lost_shards` has the upstream.bit of the shards that a WAIT_TRY must leave out. The first thread decides
+ * that, because the waiter's thread may notice their failure later. */
+typedef void wait_event_handler(struct waiter *w, enum wait_event event, uint64_t lost_shards);
 
 /* Each thread has one, whose `handler` gets the events of its own waiters. */
 struct wait_queues *wait_queues_create(struct clients *clients, wait_event_handler *handler);

@@ -27,8 +27,9 @@ struct waiter {
     struct ticket *ticket; /* NULL until it enters the queues */
     struct io_timer timeout;
     struct retry retry;
-    unsigned lookups; /* unanswered requests for the meaning of `$` */
-    bool is_busy;     /* a try, a pause before one, or the lookups are in progress */
+    uint64_t lost_shards; /* that this try leaves out (wait_queues.h) */
+    unsigned lookups;     /* unanswered requests for the meaning of `$` */
+    bool is_busy;         /* a try, a pause before one, or the lookups are in progress */
     bool has_tried, needs_all_keys;
     bool lacks_ids;   /* a `$` is left, because its shard is unavailable. So it polls, outside the queues */
     bool is_orphan;   /* its client has left, or was answered, while it was busy */
@@ -194,7 +195,7 @@ static void move_to_server(struct waiter *w) {
     destroy(w);
 }
 
-void waiters_wake(struct waiter *w, enum wait_event event) {
+void waiters_wake(struct waiter *w, enum wait_event event, uint64_t lost_shards) {
     must(!w->is_busy);
     switch (event) {
     case WAIT_BLOCKS:
@@ -205,6 +206,7 @@ void waiters_wake(struct waiter *w, enum wait_event event) {
     case WAIT_TRY:
     case WAIT_STALLS:
         w->needs_all_keys = event == WAIT_STALLS;
+        w->lost_shards = lost_shards;
         start_try(w);
         break;
     case WAIT_GATHERED: move_to_server(w); break;
@@ -220,6 +222,7 @@ static bool is_null(struct slice reply) {
 static void on_pause_over(struct thread *t, struct retry *retry) {
     struct waiter *w = LIST_OWNER(retry, struct waiter, retry);
     w->needs_all_keys = false; /* its shard may be lost by now */
+    w->lost_shards = 0;        /* or be back */
     if (has_ended(w))
         finish_unserved(w);
     else
@@ -275,7 +278,7 @@ static bool append_for_other_shards(const struct waiter *w, struct buf *text) {
     for (int i = 0, at = -c->first_key; i < w->argc; i++, at++) {
         bool is_of_key = at >= 0 && at < words_per_key * c->key_count;
         struct upstream *u = is_of_key ? shard_of_key(w, at % c->key_count) : NULL;
-        if (upstream_is_lost(u))
+        if (upstream_is_lost(u) || (u && u->bit & w->lost_shards))
             backends_probe(u);
         else
             words[count++] = w->argv[i];
@@ -293,7 +296,8 @@ static void start_try(struct waiter *w) {
     struct across_request request = {
         .whole = w->whole, .is_repeat = w->has_tried, .done = on_tried, .owner = w};
     w->is_busy = w->has_tried = true;
-    if (likely(!servers_unavailable(w->clients->servers)) || !append_for_other_shards(w, &text))
+    bool is_outage = w->lost_shards || servers_unavailable(w->clients->servers);
+    if (likely(!is_outage) || !append_for_other_shards(w, &text))
         backend_append_words(&text, w->argv, w->argc);
     request.text = buf_slice(&text);
     across_start(&request);

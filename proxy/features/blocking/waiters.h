@@ -22,6 +22,6 @@ bool waiters_has_timeout(const struct client *c);
 /* Called when the client closes. */
 void waiters_leave(struct client *c);
 /* The handler for wait_queues_create. */
-void waiters_wake(struct waiter *w, enum wait_event event);
+void waiters_wake(struct waiter *w, enum wait_event event, uint64_t lost_shards);
 
 #endif

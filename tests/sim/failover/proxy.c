@@ -103,10 +103,10 @@ void __wrap_across_start(const struct across_request *request) {
         ((struct request *)(uintptr_t)request->whole)->flags &= (uint16_t)~REQUEST_RUNS_ALONE;
 }
 
-void __real_waiters_wake(struct waiter *w, enum wait_event event, struct slice error);
-void __wrap_waiters_wake(struct waiter *w, enum wait_event event, struct slice error);
-void __wrap_waiters_wake(struct waiter *w, enum wait_event event, struct slice error) {
-    if (planted != PLANT_NO_WAKE_UP || event != WAIT_TRY) __real_waiters_wake(w, event, error);
+void __real_waiters_wake(struct waiter *w, enum wait_event event, uint64_t lost_shards);
+void __wrap_waiters_wake(struct waiter *w, enum wait_event event, uint64_t lost_shards);
+void __wrap_waiters_wake(struct waiter *w, enum wait_event event, uint64_t lost_shards) {
+    if (planted != PLANT_NO_WAKE_UP || event != WAIT_TRY) __real_waiters_wake(w, event, lost_shards);
 }
 
 void __real_watermarks_raise(struct watermarks *w, uint16_t shard, const struct position *seen,
