@@ -431,6 +431,16 @@ def wait_until_noticed(deployment, group):
     wait_until(lambda: re.search("Shard '%s' .* is down" % group, deployment.proxy.log()), "the proxy notices the outage")
 
 
+def test_the_proxy_learns_of_an_outage_from_a_coordinator(sandbox):
+    deployment = start_without_health_checks(sandbox, 1)
+    lost, healthy = (key_on(deployment, group) for group in "ab")
+    client = deployment.proxy.connect()
+    client.run("SUNIONSTORE", healthy, healthy, lost)
+    deployment.primary("a").kill()
+    client.send("SUNIONSTORE", healthy, healthy, lost)
+    wait_until_noticed(deployment, "a")
+
+
 def test_workers_are_served_on_threads_that_have_not_noticed_the_loss(sandbox):
     """Only the first thread meets the outage, because it checks the keys for all workers."""
     deployment = start_without_health_checks(sandbox, 4)

@@ -220,14 +220,18 @@ static void check_shard(void *across, const struct command_spec *spec, struct sl
     if (upstream_is_unavailable(u) && !upstream_is_lost(a->down)) a->down = u;
 }
 
+/* The primary that the coordinator could not reach, or NULL. */
+static struct upstream *unreached_shard(const struct across *a) {
+    struct servers *s = a->clients->servers;
+    uint16_t shard = topology_shard_named(s->map, buf_slice(&a->unreached));
+    return shard == TOPOLOGY_NONE ? NULL : servers_upstream(s, shard);
+}
+
 /* A primary of its keys that is unavailable, a lost one if there is any; or NULL. */
 static struct upstream *down_shard(struct across *a) {
-    struct servers *s = a->clients->servers;
     a->down = NULL;
-    if (client_of(a) == NULL || servers_unavailable(s) == NULL) return NULL;
-    uint16_t shard = topology_shard_named(s->map, buf_slice(&a->unreached));
-    if (shard != TOPOLOGY_NONE && upstream_is_unavailable(servers_upstream(s, shard)))
-        a->down = servers_upstream(s, shard);
+    if (client_of(a) == NULL || servers_unavailable(a->clients->servers) == NULL) return NULL;
+    if (upstream_is_unavailable(unreached_shard(a))) a->down = unreached_shard(a);
     each_key(a, check_shard);
     return a->down;
 }
@@ -260,8 +264,9 @@ static void on_retry_due(struct thread *t, struct retry *retry) {
         return;
     }
     a->begun_us = since_us - a->extra_us;
+    struct upstream *suspect = a->down ? a->down : unreached_shard(a);
+    if (suspect) backends_probe(suspect); /* this thread may have no other request for it */
     if (a->down) {
-        backends_probe(a->down);
         retry_because_down(a, a->down);
     } else {
         t->stats.across_retries++;
