@@ -110,8 +110,12 @@ def test_the_next_primary_delivers_what_a_proxy_has_missed(sandbox, groups, how)
 
 def test_a_former_primary_that_returns_late_is_no_gap(sandbox):
     """The proxy has given up its downlink, and opened another. There the server still resumes its own term."""
+    def downlinks(server):
+        return {client["id"] for client in server.client().client_list() if client["lib-name"] == "torc-proxy" and client["sub"] != "0"}
+
     deployment, far = start(sandbox, {"one": 2})
     listener = listen(deployment, far, "SUBSCRIBE", "news")
+    given_up = downlinks(deployment.primary("one"))
     old = fail(deployment, "one", "pause")
     deployment.proxy.client().publish("news", 0)
     expect(listener, [0])
@@ -120,7 +124,7 @@ def test_a_former_primary_that_returns_late_is_no_gap(sandbox):
     far.run("CONFIG", "SET", "request-timeout", 60000)
     with deployment.sentinels[0].paused():
         old.resume()
-        wait_until(lambda: "%s is taken in again" % old.address in far.log(), "the proxy has reached the former primary")
+        wait_until(lambda: downlinks(old) - given_up, "the proxy has subscribed at the former primary again")
     deployment.wait_until_healthy()
     deployment.proxy.client().publish("news", 1)
     expect(listener, [1])
