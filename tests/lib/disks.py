@@ -131,13 +131,15 @@ class Disk:
         self.is_hung = self.is_slow = False
 
     def fill(self, leave_bytes=0):
-        """Takes all free space but `leave_bytes`, as another program would."""
-        with open(self.root / "ballast", "ab") as ballast, contextlib.suppress(OSError):
-            while self.free_bytes() > leave_bytes:
-                os.posix_fallocate(ballast.fileno(), os.fstat(ballast.fileno()).st_size, self.free_bytes() - leave_bytes)
+        """Takes all free space but `leave_bytes`, as another program would. That can need several files: ext4 refuses a file
+        the last free blocks if it would need one more block to list them."""
+        while (rest := self.free_bytes() - leave_bytes) > 0:
+            with tempfile.NamedTemporaryFile(prefix="ballast.", dir=self.root, delete=False) as ballast, contextlib.suppress(OSError):
+                os.posix_fallocate(ballast.fileno(), 0, rest)
 
     def unfill(self):
-        (self.root / "ballast").unlink()
+        for ballast in self.root.glob("ballast.*"):
+            ballast.unlink()
 
     def free_bytes(self):
         return shutil.disk_usage(self.root).free
