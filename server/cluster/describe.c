@@ -3,6 +3,7 @@
  * Ping times and offsets are not known here. Failures are known where sentinels make the map (bus.h); with
  * any other map every member is reported as online. The bus port is 0. That messages were sent tells others,
  * as in Redis, that servers pass on what is published. */
+#include "common/base/crc.h"
 #include "common/io/io_stream.h"
 #include "common/resp/resp_pairs.h"
 #include "server/cluster/cluster_int.h"
@@ -54,6 +55,13 @@ static unsigned failed_members(const struct cluster *c) {
     return count;
 }
 
+static uint64_t digest_of_pins(const struct pins *pins) {
+    uint64_t digest = 0;
+    for (const struct pin *pin = pins->all; pin < pins->all + pins->count; pin++)
+        digest = crc64(digest, pin->name, strlen(pin->name) + 1);
+    return digest;
+}
+
 static void write_state(struct buf *out, void *module) {
     const struct cluster *c = module;
     if (!c->started) return;
@@ -75,6 +83,8 @@ static void write_state(struct buf *out, void *module) {
                c->shard == SLOT_MAP_NONE ? 0 : c->map.shards[c->shard].slots,
                keyspace_hidden_count(c->parts.keyspace));
     buf_printf(out, "cluster_shown_slots_digest:%llu\r\n", (unsigned long long)cluster_shown_digest(c));
+    buf_printf(out, "cluster_pins_digest:%llu\r\n",
+               (unsigned long long)digest_of_pins(&c->parts.keyspace->pins));
 }
 
 void cmd_cluster_info(struct call *call) {

@@ -5,12 +5,12 @@ import time
 
 import pytest
 
-from lib import ReplyError, wait_until
+from lib import Deployment, ReplyError, wait_until
 from lib.datasets import contents, large_commands, primaries, run_all, run_tool, small_commands
 from lib.late_moves import wait_until_blocked
 from lib.moves import sentinels_paused
 from lib.resp import encode, read_or_error, replies
-from lib.scaling import CLUSTER_MODE, group_of, start_cluster
+from lib.scaling import CLUSTER_MODE, group_of, new_shard, start_cluster
 from lib.transactions import key_on, multi
 
 pytestmark = pytest.mark.fixed_slots
@@ -141,6 +141,28 @@ def test_clients_notice_only_a_pause(sandbox):
         for thread in threads:
             thread.join()
     assert errors == []
+
+
+def test_dbsize_that_reaches_one_shard_before_a_pin_and_one_after_it(sandbox, network):
+    near, far, outside = network.add_machines(3)
+    deployment = Deployment(sandbox, {"one": 1}, sentinels=1, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE, machines=[near])
+    new_shard(deployment, "two", machine=far, start=False)
+    early, late = deployment.start(replicate=False).servers
+    deployment.proxy.client().mset(JOBS)
+    proxy = sandbox.proxy("--threads", 1, "--request-timeout", 60000, "--health-check-interval", 0, "--protected-mode", "no",
+                          machine=outside, start=False)
+    deployment.start_proxy(proxy)
+    client = proxy.connect()
+    total = client.run("DBSIZE")
+
+    early.run("CONFIG", "RESETSTAT")
+    outside.drop_packets_to([far])
+    client.send("DBSIZE")
+    wait_until(lambda: "cmdstat_dbsize" in early.info("commandstats"), "one shard has counted its keys")
+    deployment.order("pin", "job:*", *PATIENT)
+    wait_until(lambda: stage_of(late) == "none", "the other shard has ended the change")
+    outside.allow_packets_to([far])
+    assert client.read() == total
 
 
 # Pipelines, and their last reply. JOB and USER share a slot until the pin parts them; ELSE has another one.

@@ -1,7 +1,7 @@
 /* Each owner of slots gets the command between two CLUSTER INFO, which tell the slots that it shows
- * (common/slots/slot_digest.h). The replies count if no server's slots changed meanwhile, and if together
- * they are all slots. Otherwise the command is repeated. The proxy's map cannot decide this, because it may
- * be older or newer than the servers'.
+ * (common/slots/slot_digest.h) and its pins. The replies count if no server's slots changed meanwhile, if
+ * together they are all slots, and if all servers had the same pins. Otherwise the command is repeated. The
+ * proxy's map cannot decide this, because it may be older or newer than the servers'.
  *
  * For a flush only the state afterwards matters: it waits while a server's slots change hands, and it makes
  * an unfinished copy fail. While keys move, a flush that halts is repeated on connections of the client's
@@ -76,6 +76,18 @@ static bool misses_slots(const struct attempt *a, const struct gather *g) {
         sum += after;
     }
     return sum != slot_digest_below(SLOTS_COUNT) || (changed && !a->writes);
+}
+
+/* The slots' digests differ only while the pins are being switched, and a request may reach one server before
+ * that and another afterwards. A server of 0.6.0 does not report its pins. */
+static bool has_mixed_pins(const struct gather *g) {
+    struct slice first = {0};
+    for (unsigned i = g->part_count; i < g->part_count + g->check_count; i++) {
+        struct slice pins = info_text_field(buf_slice(&g->parts[i].reply), "cluster_pins_digest");
+        if (first.len == 0) first = pins;
+        if (pins.len && !slice_eq(pins, first)) return true;
+    }
+    return false;
 }
 
 static void end_attempt(struct attempt *a) {
@@ -183,7 +195,7 @@ static bool covers_all_keys(struct attempt *a, struct gather *g) {
         repeat_or_fail(a, outage, a->is_long ? now_us : a->sent_us);
     else if (a->pool)
         repeat_or_fail(a, COPIES_STALE, now_us);
-    else if (g->check_count && misses_slots(a, g))
+    else if (g->check_count && (misses_slots(a, g) || (!a->writes && has_mixed_pins(g))))
         repeat_or_fail(a, SLOTS_DIFFER, now_us);
     else
         return true;
