@@ -78,8 +78,8 @@ static bool misses_slots(const struct attempt *a, const struct gather *g) {
     return sum != slot_digest_below(SLOTS_COUNT) || (changed && !a->writes);
 }
 
-/* The slots' digests differ only while the pins are being switched, and a request may reach one server before
- * that and another afterwards. A server of 0.6.0 does not report its pins. */
+/* The slots' digests reveal mixed pins only while the servers switch to new pins. But a request may reach one
+ * server before the switch, and another server after it. A server of 0.6.0 does not report its pins. */
 static bool has_mixed_pins(const struct gather *g) {
     struct slice first = {0};
     for (unsigned i = g->part_count; i < g->part_count + g->check_count; i++) {
