@@ -39,6 +39,7 @@ struct watched_member {
     unsigned group, index; /* indices into the record */
     struct observed_state observed;
     int64_t heard_us;    /* last sign of life; initially the time at which monitoring began */
+    int64_t lost_us;     /* when it was last found to be down */
     int64_t pushed_us;   /* when it was last sent the record or REPLICAOF */
     int64_t paced_us;    /* when it was last sent a record that had to wait for its turn */
     int64_t outdated_us; /* since when such a record has been due and its version has not changed, or 0 */

@@ -312,12 +312,25 @@ void watch_vote(struct controller *c, struct watched_group *w, const char *from,
     update_odown(c, w);
 }
 
+/* The configured limit on a member's silence, with the allowance for its distance. */
+static int64_t silence_limit_us(const struct controller *c, const struct watched_group *w,
+                                const struct watched_member *m) {
+    return (m->observed.guarded ? BEAT_US : 0) + w->down_after_us + round_trips_allowance_us(c, m);
+}
+
+/* A promotion shows that the primary has just answered another sentinel. So an earlier failure counts only if
+ * it is seen again, or lasts for another limit of silence. */
+static bool is_down_in_epoch(const struct controller *c, const struct watched_group *w,
+                             const struct watched_member *p) {
+    return p->down && (p->lost_us > w->promoted_us || c->now_us - w->promoted_us > silence_limit_us(c, w, p));
+}
+
 /* Broadcasts this sentinel's opinion of the primary when it changes. A "down" is repeated, since messages
  * may be lost. */
 static void vote(struct controller *c, struct watched_group *w) {
     int own = controller_own_index(c);
     const struct watched_member *p = watch_primary(c, w);
-    bool is_down = p->down && !p->is_connecting;
+    bool is_down = is_down_in_epoch(c, w, p) && !p->is_connecting;
     uint64_t epoch = is_down ? watch_record_group(c, w)->epoch : UINT64_MAX;
     if (own < 0 || (w->votes[own] == epoch && (!is_down || c->now_us < w->voted_us + VOTE_REPEAT_US))) return;
     struct buf line = {0};
@@ -340,6 +353,7 @@ static void tell_failover_down(struct controller *c, struct watched_group *w,
 static void set_down(struct controller *c, struct watched_member *m, bool down) {
     struct watched_group *w = &c->groups[m->group];
     const struct record_group *g = watch_record_group(c, w);
+    if (down) m->lost_us = c->now_us;
     if (m->down == down) return;
     m->down = down;
     controller_disturb(c, c->now_us);
@@ -570,12 +584,6 @@ static bool is_unusable(const struct controller *c, const struct watched_group *
                 !watch_record_group(c, w)->members[i].standby;
     }
     return able && able >= record_fence_quorum(watch_record_group(c, w));
-}
-
-/* The configured limit on a member's silence, with the allowance for its distance. */
-static int64_t silence_limit_us(const struct controller *c, const struct watched_group *w,
-                                const struct watched_member *m) {
-    return (m->observed.guarded ? BEAT_US : 0) + w->down_after_us + round_trips_allowance_us(c, m);
 }
 
 /* Learns from the silence that a report ends. Call it before the report replaces the observed state. */

@@ -360,6 +360,23 @@ static void a_stale_replica_waits_for_a_rebooting_primary(void **state) {
     assert_violated_and_end(return_stale(PLANT_STALE_IS_CURRENT));
 }
 
+/* The first sentinel promotes the restarted primary, which the other two reach only afterwards. */
+static void a_promotion_outdates_the_votes_against_its_primary(void **state) {
+    struct deployment *d = return_stale(PLANT_NONE);
+    uint64_t epoch = group_at(d, 0)->epoch;
+    d->cut[3][1] = d->cut[3][2] = true;
+    deployment_start(d, 3);
+    for (unsigned ms = 0; ms < 1000 && group_at(d, 0)->epoch == epoch; ms++)
+        deployment_run(d, 1000);
+    deployment_run(d, 200000);
+    assert_false(controller_is_odown(d->sentinels[1].controller, "group"));
+    deployment_cut(d, 3, false);
+    deployment_run(d, 3000000);
+    assert_int_equal(group_at(d, 0)->epoch, epoch + 1);
+    assert_true(is_serving(d));
+    check_and_end(d, 1);
+}
+
 static void a_linked_replica_does_not_wait(void **state) {
     struct deployment *d = deployment_begin(1, 3, 2, 0);
     controller_change(d->sentinels[0].controller, wait_long, changed, d, 5000000, d->now_us);
@@ -614,6 +631,7 @@ int main(void) {
         cmocka_unit_test(new_sentinels_wait_for_old_leases),
         cmocka_unit_test(a_minority_cannot_end_a_lease),
         cmocka_unit_test(a_stale_replica_waits_for_a_rebooting_primary),
+        cmocka_unit_test(a_promotion_outdates_the_votes_against_its_primary),
         cmocka_unit_test(a_linked_replica_does_not_wait),
         cmocka_unit_test(a_promise_binds_the_failover),
         cmocka_unit_test(the_best_copy_leads_when_all_are_back),
