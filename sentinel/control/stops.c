@@ -72,15 +72,17 @@ void controller_prepare_stop(struct controller *c, int64_t now_us) {
 
 struct wait_note {
     char group[RECORD_NAME_MAX + 1];
+    uint64_t failover_epoch;
     uint64_t epoch, offset;
 };
 
-/* Only an epoch's first note is stored, because each one starts the failover again. */
+/* Only the first position in an epoch is stored, because each note starts the failover again. */
 static bool apply_wait(void *arg, struct record *r, struct buf *why) {
     const struct wait_note *note = arg;
     const struct record_group *g = record_group(r, slice_of(note->group));
     char text[RECORD_ID_LEN + 48];
-    if (g == NULL || g->epoch != note->epoch || failover_hold_awaited_offset(g)) {
+    if (g == NULL || g->epoch != note->failover_epoch ||
+        failover_hold_stop_position(g, RECORD_AWAITED).epoch >= note->epoch) {
         buf_append_str(why, "the group changed meanwhile");
         return false;
     }
@@ -96,9 +98,10 @@ static void wait_applied(void *arg, const char *why_not) {
 void stops_note_wait(struct controller *c, struct watched_group *w) {
     const struct record_group *g = watch_record_group(c, w);
     if (w->failover == NULL || failover_hold(w->failover) != HOLD_BOOTING) return;
-    if (w->last.epoch != g->epoch || !w->last.persisted || w->awaited_epoch == g->epoch) return;
+    if (!w->last.persisted || w->awaited_epoch == g->epoch) return;
     struct wait_note *note = mem_alloc(sizeof(*note));
-    *note = (struct wait_note){.epoch = g->epoch, .offset = w->last.persisted};
+    *note = (struct wait_note){
+        .failover_epoch = g->epoch, .epoch = w->last.persisted_epoch, .offset = w->last.persisted};
     memcpy(note->group, g->name, sizeof(note->group));
     w->awaited_epoch = g->epoch;
     change_queue_add(c, apply_wait, wait_applied, note,

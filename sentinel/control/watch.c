@@ -177,8 +177,10 @@ static void update_down_after(const struct controller *c, struct watched_group *
 }
 
 static void next_epoch(struct controller *c, struct watched_group *w, const struct record_group *before) {
+    const struct record_group *g = watch_record_group(c, w);
     w->promoted_us = c->now_us;
-    coordinator_next_epoch(w, before, watch_record_group(c, w));
+    if (strcmp(before->primary, g->primary) != 0) w->last.persisted_epoch = w->last.persisted = 0;
+    coordinator_next_epoch(w, before, g);
     report_promotion(c, w, before->primary);
 }
 
@@ -600,15 +602,19 @@ static void note_silence(struct controller *c, struct watched_group *w, struct w
         stalls_outlasted(&w->stalls, c->now_us);
 }
 
-/* The primary's offset of at least a second ago. A replica that fails together with the primary has that. */
-static uint64_t sample_offset(struct watched_group *w, const struct observed_state *s, int64_t now_us) {
+/* Tracks the primary's position of at least a second ago. A replica that fails together with the primary has
+ * that. In the first second of an epoch, the position from the primary's previous epoch stays. */
+static void sample_position(struct watched_group *w, const struct observed_state *s, int64_t now_us) {
     const int64_t period_us = 1000000;
-    bool continues = s->epoch == w->last.epoch && s->persists && !s->disk_fails;
-    if (continues && now_us < w->sampled_us + period_us) return w->last.persisted;
-    uint64_t earlier = continues ? w->sampled_offset : 0;
+    if (!s->persists || s->disk_fails) {
+        w->last.persisted_epoch = w->last.persisted = 0;
+    } else if (s->epoch == w->last.epoch) {
+        if (now_us < w->sampled_us + period_us) return;
+        w->last.persisted_epoch = s->epoch;
+        w->last.persisted = w->sampled_offset;
+    }
     w->sampled_offset = s->offset;
     w->sampled_us = now_us;
-    return earlier;
 }
 
 /* Remembers a serving primary's position and linked replicas, for the failover that may follow. */
@@ -616,9 +622,10 @@ static void note_heartbeat(const struct controller *c, struct watched_group *w,
                            const struct watched_member *p) {
     const struct observed_state *s = &p->observed;
     if (s->guarded ? s->state != MEMBER_LEADING : s->is_replica) return;
-    uint64_t persisted = sample_offset(w, s, c->now_us);
-    w->last = (struct last_heartbeat){
-        .epoch = s->epoch, .offset = s->offset, .persisted = persisted, .promised = s->promised};
+    sample_position(w, s, c->now_us);
+    w->last.epoch = s->epoch;
+    w->last.offset = s->offset;
+    w->last.promised = s->promised;
     w->last_us = c->now_us;
     for (unsigned i = 0; i < w->member_count; i++) {
         struct watched_member *m = w->members[i];

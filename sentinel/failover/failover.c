@@ -566,8 +566,11 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
     if (target) memcpy(f->target, target, strlen(target) + 1);
     f->forced = kind == FAILOVER_FORCED;
     f->last = *last;
-    if (last->epoch != g->epoch || failover_hold_awaited_offset(g))
-        f->last.persisted = failover_hold_awaited_offset(g);
+    struct member_position awaited = failover_hold_stop_position(g, RECORD_AWAITED);
+    if (awaited.epoch >= last->persisted_epoch) {
+        f->last.persisted_epoch = awaited.epoch;
+        f->last.persisted = awaited.offset;
+    }
     f->has_led = g->run[0] != '\0';
     f->stopped_at = failover_hold_stop_position(g, RECORD_STOPPED_AT);
     f->reached = failover_hold_stop_position(g, RECORD_REACHED);

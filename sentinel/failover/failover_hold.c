@@ -71,15 +71,10 @@ bool failover_hold_may_lack_writes(const struct failover *f, const struct member
 
 /* --- the bounded wait for newer files --- */
 
-uint64_t failover_hold_awaited_offset(const struct record_group *g) {
-    struct member_position awaited = failover_hold_stop_position(g, RECORD_AWAITED);
-    return awaited.epoch == g->epoch ? awaited.offset : 0;
-}
-
 /* Whether the candidate did not follow the stream to its end: it has crashed, or was cut off well before. */
 static bool has_left_stream(const struct failover *f, const struct failover_member *m,
                             const struct member_position *data) {
-    const struct member_position persisted = {.epoch = f->promotion.epoch, .offset = f->last.persisted};
+    const struct member_position persisted = {.epoch = f->last.persisted_epoch, .offset = f->last.persisted};
     unsigned index = (unsigned)(m - f->members);
     /* A restarted member stays fenced until it has caught up with a primary. */
     if (m->state == MEMBER_FENCED && failover_hold_may_lack_writes(f, data)) return true;

@@ -6,10 +6,8 @@
 
 #include "sentinel/failover/state.h"
 
-/* Reads RECORD_STOPPED_AT or RECORD_REACHED. The offset is 0 if the record does not say. */
+/* Reads RECORD_STOPPED_AT, RECORD_REACHED or RECORD_AWAITED. The position is 0 if the record does not say. */
 struct member_position failover_hold_stop_position(const struct record_group *g, const char *name);
-/* The offset of RECORD_AWAITED, or 0 if the record has none for the group's epoch. */
-uint64_t failover_hold_awaited_offset(const struct record_group *g);
 /* `data` is the best candidate's. `is_proven`: a quorum for `acks` has reported. */
 enum failover_hold failover_hold_reason(const struct failover *f, const struct member_position *data,
                                         bool is_proven);

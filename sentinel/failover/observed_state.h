@@ -56,10 +56,11 @@ enum standby_data { STANDBY_HAS_NO_MORE, STANDBY_MAY_HAVE_MORE, STANDBY_HAS_MORE
 /* What was true at the last heartbeat that this sentinel received from a serving primary of the group. */
 struct last_heartbeat {
     uint64_t epoch, offset; /* the primary's position; epoch 0: unknown */
-    uint64_t persisted;     /* its offset a second or two earlier in that epoch; 0 if it writes no files */
-    uint64_t linked;        /* bitmap of the members that were linked to it, in the record's order */
-    unsigned promised;      /* as in observed_state */
-    int64_t down_us;        /* when the full down-after-milliseconds since then have passed */
+    /* Its position a second or two earlier, which may be in an earlier epoch; 0 if it writes no files. */
+    uint64_t persisted_epoch, persisted;
+    uint64_t linked;   /* bitmap of the members that were linked to it, in the record's order */
+    unsigned promised; /* as in observed_state */
+    int64_t down_us;   /* when the full down-after-milliseconds since then have passed */
 };
 static_assert(RECORD_MEMBERS_MAX <= 64, "`linked` has one bit per member");
 

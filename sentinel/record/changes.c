@@ -601,6 +601,17 @@ static void activate_site(const struct record *r, struct record_group *g, const 
         m->standby = strcmp(m->site, next->site) != 0 && !needs_all;
 }
 
+/* A primary that is promoted again may fail again before a replica has its files' data. So RECORD_AWAITED
+ * passes to its new run. */
+static void pass_on_awaited(struct record_group *g, const struct record_promotion *p) {
+    const char *note = record_setting(g, RECORD_AWAITED);
+    char text[RECORD_ID_LEN + 48];
+    bool stays = note && strcmp(g->primary, p->primary) == 0 && g->run[0] && p->run[0] &&
+                 strncmp(note, g->run, RECORD_ID_LEN) == 0;
+    if (stays) snprintf(text, sizeof(text), "%s%s", p->run, note + RECORD_ID_LEN);
+    put_setting(g, RECORD_AWAITED, stays ? text : NULL);
+}
+
 bool record_promote(struct record *r, const struct record_promotion *p, struct buf *why) {
     struct record_group *g = group_named(r, p->group, why);
     struct record_member *next = g ? member_of(g, p->primary, why) : NULL;
@@ -616,7 +627,7 @@ bool record_promote(struct record *r, const struct record_promotion *p, struct b
         put_setting(g, RECORD_STOPPED_AT, NULL);
         put_setting(g, RECORD_REACHED, NULL);
     }
-    put_setting(g, RECORD_AWAITED, NULL);
+    pass_on_awaited(g, p);
     memcpy(g->primary, next->id, sizeof(g->primary));
     memcpy(g->run, p->run, sizeof(g->run));
     g->epoch = p->epoch + 1;

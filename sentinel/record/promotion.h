@@ -4,8 +4,8 @@
 
 #include "common/record/record.h"
 
-/* A setting of a group, "<run> <epoch> <offset>": a failover of that epoch waits for the primary's files,
- * which may reach that offset. It informs the sentinels that have restarted since the primary failed. */
+/* A setting of a group, "<run> <epoch> <offset>": a failover waits for the primary's files, which may reach
+ * that position. It informs the sentinels that have restarted since the primary failed. */
 #define RECORD_AWAITED "awaited"
 
 struct record_promotion {

@@ -171,6 +171,31 @@ def test_replica_that_was_cut_off_waits_for_the_files_of_its_primary(sandbox, en
         wait_until(lambda: notice in deployment.ctl("status").output, "the notice names the cause")
 
 
+@pytest.mark.parametrize("sentinels", ["running", "restarted"])
+def test_replica_that_was_cut_off_still_waits_when_its_primary_crashes_again(sandbox, sentinels):
+    """The second crash comes before the sentinels have seen the primary lead for a second."""
+    deployment = Deployment(sandbox, {GROUP: 2}, server_options=["--save", "", "--appendonly", "yes"], tolerant=True).start()
+    primary, (replica,) = deployment.primary(), deployment.replicas()
+    wait_until(lambda: replica.client().get("probe"), "the replica has data")
+    replica.run("CONFIG", "SET", "masteruser", "unknown", "masterauth", "wrong")
+    primary.run("CLIENT", "KILL", "TYPE", "replica")
+    primary.run("SET", "later", 1)
+    written = primary.info("server")["uptime_in_seconds"]
+    wait_until(lambda: primary.info("server")["uptime_in_seconds"] > written + 3, "the write is old")
+    for crash in range(2):
+        primary.kill()
+        if sentinels == "restarted":
+            wait_until(lambda: "awaited" in deployment.record().settings.get(GROUP, {}), "the wait is recorded")
+            for sentinel in deployment.sentinels:
+                sentinel.kill()
+                sentinel.start()
+        if crash or sentinels == "restarted":
+            wait_until(lambda: "waits for %s, which may" % primary.address in deployment.ctl("status").output, "the wait is shown")
+        primary.start()
+        deployment.wait_for_writes()
+    assert deployment.proxy.client().exists("later")
+
+
 def test_replica_that_had_crashed_waits_for_a_primary_that_has_stopped(sandbox):
     deployment = Deployment(sandbox, {GROUP: 2}, server_options=["--save", "3600 1"], tolerant=True).start()
     primary, (replica,) = deployment.primary(), deployment.replicas()

@@ -137,11 +137,12 @@ static void a_survivor_waits_only_if_it_was_cut_off_early(void **state) {
         struct last_heartbeat last;
         bool waits;
     } cases[] = {
-        {{.epoch = 1, .offset = 2, .persisted = 2}, true},
-        {{.epoch = 1, .offset = 2, .persisted = 2, .linked = 6}, false}, /* it lags */
-        {{.epoch = 1, .offset = 2, .persisted = 1}, false},              /* it lost its link at the end */
-        {{.epoch = 1, .offset = 2}, false},                              /* a cache, or a new primary */
-        {{.epoch = 0, .offset = 2, .persisted = 2}, false},              /* an earlier primary */
+        {{.epoch = 1, .offset = 2, .persisted_epoch = 1, .persisted = 2}, true},
+        {{.epoch = 1, .offset = 2, .persisted_epoch = 1, .persisted = 2, .linked = 6}, false}, /* it lags */
+        /* It lost its link at the end. */
+        {{.epoch = 1, .offset = 2, .persisted_epoch = 1, .persisted = 1}, false},
+        {{.epoch = 1, .offset = 2}, false},                 /* a cache, or a new primary */
+        {{.epoch = 0, .offset = 2, .persisted = 2}, false}, /* a position in an earlier epoch */
     };
     for (unsigned i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         for (enum fate fate = LATE; fate <= GONE; fate++) {
