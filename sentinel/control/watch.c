@@ -617,11 +617,13 @@ static void sample_position(struct watched_group *w, const struct observed_state
     w->sampled_us = now_us;
 }
 
-/* Remembers a serving primary's position and linked replicas, for the failover that may follow. */
+/* Remembers a serving primary's position and linked replicas, for the failover that may follow. A primary
+ * that has not begun the record's epoch loses its lease and its replicas, so it does not count as serving. */
 static void note_heartbeat(const struct controller *c, struct watched_group *w,
                            const struct watched_member *p) {
     const struct observed_state *s = &p->observed;
-    if (s->guarded ? s->state != MEMBER_LEADING : s->is_replica) return;
+    if (s->guarded ? s->state != MEMBER_LEADING || s->epoch < watch_record_group(c, w)->epoch : s->is_replica)
+        return;
     sample_position(w, s, c->now_us);
     w->last.epoch = s->epoch;
     w->last.offset = s->offset;
