@@ -244,7 +244,8 @@ class World:
         timer.start()
         try:
             with contextlib.suppress(redis.RedisError):  # with `acks`, there is no reply
-                burst = self.burst_clients[machine].pipeline(transaction=False)
+                client = self.burst_clients.get(machine) or self.client(machine, socket_timeout=0.5)  # the step may have added it
+                burst = client.pipeline(transaction=False)
                 for key in ("burst:%d" % i for i in range(12)):
                     burst.set(key, bytes(SOCKET_BUFFER_BYTES)).delete(key)
                 burst.execute()
