@@ -7,8 +7,6 @@ import shutil
 import tempfile
 import traceback
 
-import redis
-
 from lib import Sandbox, succeeds, wait_until
 
 from . import disks, promises  # pylint: disable=unused-import
@@ -126,7 +124,7 @@ def run(sequence, build, keeps_going=False):
             for text in sequence.steps:
                 begun.append(text)
                 run_step(sequence, world, load, *text.split("/"))
-        except (AssertionError, redis.RedisError) as error:
+        except Exception as error:  # pylint: disable=broad-except  # a fault of the test is reported with its sequence too
             world.note(traceback.format_exc())
             world.breaches.append(error)
     if world.breaches:
