@@ -47,6 +47,7 @@ struct watched_member {
     int64_t fenced_us;   /* since when it has been MEMBER_FENCED, or 0 */
     int64_t mismatch_us; /* since when its state and the record have disagreed, or 0 */
     bool heard, down, is_connecting;
+    bool has_ended;        /* the run in `observed` is gone: a connection has been refused since */
     bool needs_whole;      /* it has rejected a delta */
     bool was_linked;       /* it was linked to the primary at that primary's last heartbeat */
     uint64_t silent_epoch; /* the epoch in which it was the primary and is down by silence, or 0 */

@@ -320,10 +320,11 @@ static int64_t silence_limit_us(const struct controller *c, const struct watched
     return (m->observed.guarded ? BEAT_US : 0) + w->down_after_us + round_trips_allowance_us(c, m);
 }
 
-/* A promotion shows that the primary has just answered another sentinel. So an earlier failure counts only if
- * it is seen again, or lasts for another limit of silence. */
+/* A promotion shows that the primary has just answered another sentinel. So unless the promoted run has
+ * ended, an earlier failure counts only if it is seen again, or lasts for another limit of silence. */
 static bool is_down_in_epoch(const struct controller *c, const struct watched_group *w,
                              const struct watched_member *p) {
+    if (p->has_ended && record_may_lead(watch_record_group(c, w), p->observed.run, false)) return true;
     return p->down && (p->lost_us > w->promoted_us || c->now_us - w->promoted_us > silence_limit_us(c, w, p));
 }
 
@@ -656,6 +657,7 @@ struct controller_answer controller_member_observed(struct controller *c, const 
     if (cannot_meet_zone_demand(watch_record_group(c, w), m)) m->observed.priority = 0;
     m->heard_us = now_us;
     m->heard = true;
+    m->has_ended = false;
     if (is_new_kind) update_down_after(c, w);
     if (m == watch_primary(c, w)) note_heartbeat(c, w, m);
     if (m != watch_primary(c, w) || !is_behind(watch_record_group(c, w), observed))
@@ -693,6 +695,7 @@ void controller_member_lost(struct controller *c, const char *member_id, int64_t
     struct watched_member *m = map_get(&c->members, slice_of(member_id));
     if (m == NULL) return;
     controller_enter(c, now_us);
+    m->has_ended = true;
     set_down(c, m, true);
     controller_leave(c);
 }

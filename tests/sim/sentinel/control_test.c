@@ -377,6 +377,26 @@ static void a_promotion_outdates_the_votes_against_its_primary(void **state) {
     check_and_end(d, 1);
 }
 
+/* Both replicas die after the failover has chosen one of them, and before the sentinels store its promotion.
+ */
+static void a_promotion_keeps_the_votes_against_a_run_that_has_ended(void **state) {
+    struct deployment *d = deployment_begin(1, 3, 3, 0);
+    uint64_t epoch = group_at(d, 0)->epoch;
+    for (unsigned i = 0; i < d->sentinel_count; i++)
+        d->sentinels[i].sync_us = 100000;
+    deployment_kill(d, 3);
+    deployment_run(d, 500000);
+    assert_int_equal(group_at(d, 0)->epoch, epoch);
+    deployment_kill(d, 4);
+    deployment_kill(d, 5);
+    for (unsigned ms = 0; ms < 2000 && group_at(d, 0)->epoch == epoch; ms++)
+        deployment_run(d, 1000);
+    assert_int_equal(group_at(d, 0)->epoch, epoch + 1);
+    deployment_run(d, 200000);
+    assert_true(controller_is_odown(d->sentinels[0].controller, "group"));
+    check_and_end(d, 1);
+}
+
 static void a_linked_replica_does_not_wait(void **state) {
     struct deployment *d = deployment_begin(1, 3, 2, 0);
     controller_change(d->sentinels[0].controller, wait_long, changed, d, 5000000, d->now_us);
@@ -632,6 +652,7 @@ int main(void) {
         cmocka_unit_test(a_minority_cannot_end_a_lease),
         cmocka_unit_test(a_stale_replica_waits_for_a_rebooting_primary),
         cmocka_unit_test(a_promotion_outdates_the_votes_against_its_primary),
+        cmocka_unit_test(a_promotion_keeps_the_votes_against_a_run_that_has_ended),
         cmocka_unit_test(a_linked_replica_does_not_wait),
         cmocka_unit_test(a_promise_binds_the_failover),
         cmocka_unit_test(the_best_copy_leads_when_all_are_back),
