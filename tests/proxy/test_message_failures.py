@@ -130,6 +130,21 @@ def test_a_former_primary_that_returns_late_is_no_gap(sandbox):
     expect(listener, [1])
 
 
+def test_a_downlink_that_breaks_during_its_takeover_is_no_gap(sandbox):
+    """The proxy holds its pushes for the silent former primary. Meanwhile the new primary resumes on another downlink."""
+    deployment, far = start(sandbox, {"one": 2, "two": 1})
+    listener = listen(deployment, far, "SUBSCRIBE", "news")
+    listener.run("SUBSCRIBE", "other")
+    with far.paused():
+        fail(deployment, "one", "pause")
+        deployment.proxy.client().publish("news", 0)
+        assert deployment.primary("one").run("CLIENT", "KILL", "TYPE", "pubsub")
+    expect(listener, [0])
+    assert listener.run("UNSUBSCRIBE", "other")[0] == b"unsubscribe"  # this reply follows the held pushes
+    deployment.proxy.client().publish("news", 1)
+    expect(listener, [1])
+
+
 def test_a_subscriber_waits_through_a_long_outage(sandbox):
     deployment, far = start(sandbox, {"one": 1})
     listener, server = listen(deployment, far, "PSUBSCRIBE", "n*"), deployment.primary("one")

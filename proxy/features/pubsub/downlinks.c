@@ -131,11 +131,13 @@ static bool take_next(struct downlink *d, struct slice push) {
 }
 
 /* A position within the server's own term means that this thread was cut off from a living primary.
- * A former primary that returns from a stall still resumes its old term, which says nothing. */
+ * A former primary that returns from a stall still resumes its old term, which says nothing. Nor does a push
+ * that a takeover has held for a lost downlink, if the next downlink has resumed that term meanwhile. */
 static void resume(struct downlink *d, uint64_t complete_from, uint64_t term_start, uint64_t since) {
     struct shard_position *p = d->position;
     const struct upstream *successor = d->backend ? d->backend->upstream->primary : NULL;
     if (term_start < p->term_start && successor && successor->push_conn) return;
+    if (d->backend == NULL && term_start == p->term_start && first_missing(d) >= complete_from) return;
     merge_drop_uncertain(&d->downlinks->merge, d->shard);
     uint64_t from = first_missing(d);
     bool has_gap = from && (from < complete_from || p->number >= term_start);
