@@ -226,7 +226,7 @@ struct io {
     struct link yielded; /* streams that took their share of this turn */
     struct link starved; /* streams that found no buffer */
     struct link sends; /* epoll, sim: sends that are over; io_uring: sends submitted, judged after the call */
-    uint32_t prompt_sends; /* epoll, sim: of `sends`, those that must not wait for another event */
+    uint32_t prompt_sends; /* of `sends`, those that must not wait for another event */
     struct link quiet;     /* closing streams without operations: on_closed is due */
     struct link closed_listeners;
     struct link listeners; /* all that are open, or not yet closed */

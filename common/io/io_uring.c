@@ -538,7 +538,8 @@ static unsigned wait_flags(const struct uring *u) {
 
 static void submit_and_wait(struct io *io, int64_t timeout_us) {
     struct uring *u = uring_of(io);
-    if (unlikely(u->unsubmitted)) timeout_us = 0;
+    if (unlikely(u->unsubmitted || io->prompt_sends)) timeout_us = 0;
+    io->prompt_sends = 0;
     lend_buffers(io);
     int n = enter(io, flush(u), timeout_us != 0, wait_flags(u), timeout_us);
     if (unlikely(u->refused || (n < 0 && io_is_refusal(-n)))) {

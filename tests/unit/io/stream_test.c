@@ -606,6 +606,26 @@ static void a_lazy_send_that_found_no_room_is_told_promptly(void **state) {
     finish(io);
 }
 
+/* The stream has not begun to receive, so no other event ends the wait. */
+static void a_close_behind_a_lazy_send_needs_no_other_event(void **state) {
+    enum { WAIT_US = 10000000 };
+    struct io *io = start(state, NULL);
+    struct end e = {0};
+    int pair[2];
+    char byte = 'x';
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, pair), 0);
+    io_turn(io, 0);
+    io_stream_open(io, &e.stream, &ops, pair[0], false);
+    io_stream_send_lazily(&e.stream, &(struct iovec){&byte, 1}, 1);
+    io_stream_close(&e.stream);
+    int64_t closed_us = io_now_us(io);
+    while (!e.closed)
+        io_turn(io, WAIT_US);
+    assert_true(io_now_us(io) - closed_us < WAIT_US);
+    close(pair[1]);
+    finish(io);
+}
+
 static void a_closed_stream_lets_the_loop_sleep(void **state) {
     struct io *io = start(state, NULL);
     struct end client;
@@ -1017,6 +1037,7 @@ int main(void) {
         FOR_ENGINES_AND_TLS(a_full_socket_holds_nobody_up),
         FOR_ENGINES_AND_TLS(sending_to_one_who_left),
         FOR_ENGINES(a_lazy_send_that_found_no_room_is_told_promptly),
+        FOR_ENGINES(a_close_behind_a_lazy_send_needs_no_other_event),
         FOR_ENGINES_AND_TLS(a_closed_stream_lets_the_loop_sleep),
         FOR_ENGINES(no_descriptors_no_spinning),
         FOR_ENGINES_AND_TLS(a_released_socket_goes_on_in_another_loop),
