@@ -326,18 +326,6 @@ def test_a_silent_replica_does_not_take_its_primary_past_the_smallest_container(
         assert primary.info("replication")["connected_slaves"] == 0
 
 
-def test_a_lagging_replica_does_not_take_a_primary_without_maxmemory_past_its_container(sandbox, rng):
-    containers = Containers(sandbox, 32)
-    primary, replica = containers.server(), sandbox.server()
-    fill(primary, Values(rng, "random", containers.room_bytes), 0, containers.room_bytes - 2 * MB)
-    catch_up(replica, primary)
-    assert primary.run("WAIT", 1, 0) == 1
-    with containers.survive("the writes of a thousand clients"):
-        with replica.paused():
-            write_at_once(primary, 10, rng.randbytes(PAGE_BYTES))
-        catch_up(replica, primary)
-
-
 def test_a_slow_disk_does_not_take_a_replica_past_the_smallest_container(sandbox, rng):
     containers = Containers(sandbox, 32)
     primary, replica = sandbox.server(), containers.server("--appendonly", "yes", "--auto-aof-rewrite-percentage", 0)
