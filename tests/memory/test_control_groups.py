@@ -8,6 +8,7 @@ import resource
 
 import pytest
 
+from known.problem import KnownProblem, expect
 from lib import ROUNDS, Deployment, wait_until
 from lib.control_groups import ControlGroup
 from lib.moves import slot_of, start_move, wait_for_plan
@@ -324,6 +325,19 @@ def test_a_silent_replica_does_not_take_its_primary_past_the_smallest_container(
         wait_until(lambda: primary.info("replication")["slave0"]["lag"] > 4, "the replica counts as silent")
         values.write(writer, 0, 64 * MB // values.size)
         assert primary.info("replication")["connected_slaves"] == 0
+
+
+@pytest.mark.xfail(strict=True, raises=KnownProblem, reason="without maxmemory, only client-output-buffer-limit bounds a replica's lag")
+def test_a_lagging_replica_does_not_take_a_primary_without_maxmemory_past_its_container(sandbox, rng):
+    primary, replica = Containers(sandbox, 32).server(), sandbox.server()
+    replica.follow(primary)
+    writer = primary.connect()
+    assert writer.run("WAIT", 1, 0) == 1
+    with replica.paused(), contextlib.suppress(ConnectionError):
+        for _ in range(64 * MB // PAGE_BYTES):
+            writer.run("SET", "page", rng.randbytes(PAGE_BYTES))
+    primary.kill()
+    expect(primary.machine.kills() > 0, right=False, known=True)
 
 
 def test_a_slow_disk_does_not_take_a_replica_past_the_smallest_container(sandbox, rng):
