@@ -324,7 +324,7 @@ void io_stream_close(struct io_stream *s) {
     }
     if (s->state & S_LIMBO) return; /* it was being released, and is quiet already */
     list_remove(&s->work);
-    if (s->state & S_LAZY) s->io->prompt_sends++; /* on_closed waits for it */
+    if (s->state & S_LAZY) s->io->prompt_sends++; /* on_closed waits for the end of that send */
     if (unlikely(s->state & S_SHM_LINKED)) io_shm_close(s);
     s->io->ops->close_start(s);
     io_stream_check_quiet(s);

@@ -321,7 +321,7 @@ static int64_t silence_limit_us(const struct controller *c, const struct watched
 }
 
 /* A promotion shows that the primary has just answered another sentinel. So unless the promoted run has
- * ended, an earlier failure counts only if it is seen again, or lasts for another limit of silence. */
+ * ended, an earlier failure counts only if it is seen again, or lasts for another silence_limit_us. */
 static bool is_down_in_epoch(const struct controller *c, const struct watched_group *w,
                              const struct watched_member *p) {
     if (p->has_ended && record_may_lead(watch_record_group(c, w), p->observed.run, false)) return true;

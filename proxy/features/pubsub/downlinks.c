@@ -131,8 +131,8 @@ static bool take_next(struct downlink *d, struct slice push) {
 }
 
 /* A position within the server's own term means that this thread was cut off from a living primary.
- * A former primary that returns from a stall still resumes its old term, which says nothing. Nor does a push
- * that a takeover has held for a lost downlink, if the next downlink has resumed that term meanwhile. */
+ * Two `resume` pushes are ignored. A former primary that returns from a stall resumes its old term. And a
+ * takeover may hold a lost downlink's `resume` until the next downlink has resumed the same term. */
 static void resume(struct downlink *d, uint64_t complete_from, uint64_t term_start, uint64_t since) {
     struct shard_position *p = d->position;
     const struct upstream *successor = d->backend ? d->backend->upstream->primary : NULL;

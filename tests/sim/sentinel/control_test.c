@@ -377,8 +377,7 @@ static void a_promotion_outdates_the_votes_against_its_primary(void **state) {
     check_and_end(d, 1);
 }
 
-/* Both replicas die after the failover has chosen one of them, and before the sentinels store its promotion.
- */
+/* Both replicas die between the choice of the new primary and the storing of its promotion. */
 static void a_promotion_keeps_the_votes_against_a_run_that_has_ended(void **state) {
     struct deployment *d = deployment_begin(1, 3, 3, 0);
     uint64_t epoch = group_at(d, 0)->epoch;
