@@ -344,6 +344,7 @@ void io_stream_release(struct io_stream *s) {
     }
     s->state |= S_RELEASED;
     list_remove(&s->work);
+    if (s->state & S_LAZY) s->io->prompt_sends++; /* on_released waits for the end of that send */
     recv_stop(s);
     io_stream_check_quiet(s);
 }

@@ -127,8 +127,8 @@ void io_stream_connect(struct io *io, struct io_stream *s, const struct io_strea
 #define IO_SEND_PARTS_MAX 256
 void io_stream_send(struct io_stream *s, const struct iovec *parts, unsigned count);
 /* The same for the common case that nothing hangs on on_sent but the bytes' reuse: it may come with whatever
- * happens next, and a loop that sleeps is not woken for it unless the stream is closed. Not when more is to
- * follow. */
+ * happens next, and a loop that sleeps is not woken for it unless the stream is closed or released. Not when
+ * more is to follow. */
 void io_stream_send_lazily(struct io_stream *s, const struct iovec *parts, unsigned count);
 bool io_stream_sending(const struct io_stream *s);
 

@@ -607,7 +607,7 @@ static void a_lazy_send_that_found_no_room_is_told_promptly(void **state) {
 }
 
 /* The stream has not begun to receive, so no other event ends the wait. */
-static void a_close_behind_a_lazy_send_needs_no_other_event(void **state) {
+static void end_behind_a_lazy_send(void **state, void (*end)(struct io_stream *s)) {
     enum { WAIT_US = 10000000 };
     struct io *io = start(state, NULL);
     struct end e = {0};
@@ -617,13 +617,22 @@ static void a_close_behind_a_lazy_send_needs_no_other_event(void **state) {
     io_turn(io, 0);
     io_stream_open(io, &e.stream, &ops, pair[0], false);
     io_stream_send_lazily(&e.stream, &(struct iovec){&byte, 1}, 1);
-    io_stream_close(&e.stream);
+    end(&e.stream);
     int64_t closed_us = io_now_us(io);
     while (!e.closed)
         io_turn(io, WAIT_US);
     assert_true(io_now_us(io) - closed_us < WAIT_US);
     close(pair[1]);
     finish(io);
+}
+
+static void a_close_behind_a_lazy_send_needs_no_other_event(void **state) {
+    end_behind_a_lazy_send(state, io_stream_close);
+}
+
+static void a_release_behind_a_lazy_send_needs_no_other_event(void **state) {
+    end_behind_a_lazy_send(state, io_stream_release);
+    close(released_socket.fd);
 }
 
 static void a_closed_stream_lets_the_loop_sleep(void **state) {
@@ -1038,6 +1047,7 @@ int main(void) {
         FOR_ENGINES_AND_TLS(sending_to_one_who_left),
         FOR_ENGINES(a_lazy_send_that_found_no_room_is_told_promptly),
         FOR_ENGINES(a_close_behind_a_lazy_send_needs_no_other_event),
+        FOR_ENGINES(a_release_behind_a_lazy_send_needs_no_other_event),
         FOR_ENGINES_AND_TLS(a_closed_stream_lets_the_loop_sleep),
         FOR_ENGINES(no_descriptors_no_spinning),
         FOR_ENGINES_AND_TLS(a_released_socket_goes_on_in_another_loop),
