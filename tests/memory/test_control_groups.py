@@ -340,6 +340,23 @@ def test_a_lagging_replica_does_not_take_a_primary_without_maxmemory_past_its_co
     expect(primary.machine.kills() > 0, right=False, known=True)
 
 
+def test_a_replica_syncs_sessions_in_the_smallest_container_after_a_burst(sandbox, rng):
+    """The burst leaves idle memory behind, and each sync loads plain values until it has a dictionary."""
+    containers = Containers(sandbox, 32)
+    values = Values(rng, "sessions", containers.room_bytes)
+    primary = sandbox.server("--repl-backlog-size", "1mb", "--repl-catch-up-min-keys", 0)
+    replica = containers.server("--appendonly", "yes", "--auto-aof-rewrite-percentage", 0)
+    primary.run("DEBUG", "COMPRESSION-PERIOD", 20)
+    count = fill(primary, values, 0, containers.room_bytes - 2 * MB)
+    with containers.survive("the syncs"):
+        catch_up(replica, primary)
+        for _ in range(3):
+            write_at_once(primary, 10, rng.randbytes(PAGE_BYTES))
+            catch_up(replica, primary)
+            sync_again(sandbox, replica, primary, values, count // 50)
+    assert replica.log().count("The old data is dropped") == 3
+
+
 def test_a_slow_disk_does_not_take_a_replica_past_the_smallest_container(sandbox, rng):
     containers = Containers(sandbox, 32)
     primary, replica = sandbox.server(), containers.server("--appendonly", "yes", "--auto-aof-rewrite-percentage", 0)

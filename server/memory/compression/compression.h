@@ -18,7 +18,7 @@ uint64_t compression_saved_bytes(const struct compression *c);
 void compression_file_progressed(struct compression *c);
 /* Whether loading a file should wait for a dictionary or a sweep, without which the data may not fit. */
 static inline bool compression_delays_loading(const struct compression *c) {
-    return c->urgent.running || (c->phase == COMPRESSION_TRAINING && c->load.keys > 0);
+    return c->urgent.running || compression_trains_for_loader(c);
 }
 
 /* For tests: speeds up, or slows down, everything that depends on time. */

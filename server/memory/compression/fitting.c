@@ -7,8 +7,9 @@
  *      a primary's stream                 is short, and grows with a debt   the stream
  *      a restore, an import, a slot move  is short, and grows with a debt   writes, and the move
  *
- * A loader that has filled half of the memory also drives an ordinary round, key by key. From then on the
- * excess does not count towards maxmemory, until the data fits or rounds gain nothing.
+ * A loader that has filled half of the memory also drives an ordinary round, key by key, and waits for that
+ * round's training: the slabs of plain values stay resident until a sweep has ended. From then on the excess
+ * does not count towards maxmemory, until the data fits or rounds gain nothing.
  *
  * Values that arrive while clients are served are compressed at once, if there is a dictionary. A better one
  * may be possible, so their bytes are counted as a debt. Waiting for a round ends when its sweep does not
@@ -214,6 +215,7 @@ static bool writes_wait(const struct compression *c) {
 
 /* A replica may be over the limit for good, so it waits only for the memory that it had before the round. */
 static int64_t replication_waits_above(const struct compression *c) {
+    if (*c->parts.loading_shadow && compression_trains_for_loader(c)) return 0;
     if (c->incompressible) return INT64_MAX;
     bool works = c->urgent.running || c->phase == COMPRESSION_TRAINING;
     if (c->urgent.pending ? !works || !round_is_worth_waiting_for(c) : !has_debt(c)) return INT64_MAX;

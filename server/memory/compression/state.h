@@ -122,4 +122,9 @@ struct compression {
     } margin;
 };
 
+/* Whether a helper trains the dictionary for the keys of a file or a full sync. */
+static inline bool compression_trains_for_loader(const struct compression *c) {
+    return c->phase == COMPRESSION_TRAINING && c->load.keys > 0;
+}
+
 #endif
