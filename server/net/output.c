@@ -105,9 +105,13 @@ static void close_for_output(struct client *c) {
     client_close_soon(c, NULL);
 }
 
-/* The default limit would take a small server past its sizing rule. A replica that answers keeps that limit
- * while the machine has memory left. One that has never answered is loading its snapshot, and always keeps
- * it. */
+/* The estimate comes first, because the measurement asks the kernel. */
+static bool machine_is_full(const struct keyspace *ks) {
+    return budget_spare_bytes(ks->budget, ks->replies.bytes) == 0 && !budget_machine_can_take(ks->budget, 1);
+}
+
+/* The default limit would take a small server past its sizing rule, or any server past its machine's memory.
+ * A replica that has never answered is loading its snapshot, and always keeps that limit. */
 static bool has_outgrown_silence(const struct client *c, const struct conf_output_limit *limit,
                                  size_t bytes) {
     const struct replica *replica = c->session.replica;
@@ -115,11 +119,10 @@ static bool has_outgrown_silence(const struct client *c, const struct conf_outpu
     if (bytes == 0) return false;
     uint64_t memory_limit = budget_limit(ks->budget),
              base_bytes = MIN(SILENT_REPLICA_BYTES, budget_machine_part(ks->budget, SILENT_MACHINE_SHARE));
-    return memory_limit && bytes > base_bytes + memory_limit / SILENT_REPLICA_SHARE &&
+    return bytes > base_bytes + memory_limit / SILENT_REPLICA_SHARE &&
            limit->hard_bytes == REPLICA_DEFAULT_BYTES && replica->state == REPLICA_ONLINE && !replica->far &&
            replica->has_acked &&
-           (replica->silent_ticks >= SILENT_REPLICA_TICKS ||
-            budget_spare_bytes(ks->budget, ks->replies.bytes) == 0);
+           ((memory_limit && replica->silent_ticks >= SILENT_REPLICA_TICKS) || machine_is_full(ks));
 }
 
 void client_check_output_limit(struct client *c) {

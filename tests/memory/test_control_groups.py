@@ -8,7 +8,6 @@ import resource
 
 import pytest
 
-from known.problem import KnownProblem, expect
 from lib import ROUNDS, Deployment, wait_until
 from lib.control_groups import ControlGroup
 from lib.moves import slot_of, start_move, wait_for_plan
@@ -327,17 +326,16 @@ def test_a_silent_replica_does_not_take_its_primary_past_the_smallest_container(
         assert primary.info("replication")["connected_slaves"] == 0
 
 
-@pytest.mark.xfail(strict=True, raises=KnownProblem, reason="without maxmemory, only client-output-buffer-limit bounds a replica's lag")
 def test_a_lagging_replica_does_not_take_a_primary_without_maxmemory_past_its_container(sandbox, rng):
-    primary, replica = Containers(sandbox, 32).server(), sandbox.server()
-    replica.follow(primary)
-    writer = primary.connect()
-    assert writer.run("WAIT", 1, 0) == 1
-    with replica.paused(), contextlib.suppress(ConnectionError):
-        for _ in range(64 * MB // PAGE_BYTES):
-            writer.run("SET", "page", rng.randbytes(PAGE_BYTES))
-    primary.kill()
-    expect(primary.machine.kills() > 0, right=False, known=True)
+    containers = Containers(sandbox, 32)
+    primary, replica = containers.server(), sandbox.server()
+    fill(primary, Values(rng, "random", containers.room_bytes), 0, containers.room_bytes - 2 * MB)
+    catch_up(replica, primary)
+    assert primary.run("WAIT", 1, 0) == 1
+    with containers.survive("the writes of a thousand clients"):
+        with replica.paused():
+            write_at_once(primary, 10, rng.randbytes(PAGE_BYTES))
+        catch_up(replica, primary)
 
 
 def test_a_replica_syncs_sessions_in_the_smallest_container_after_a_burst(sandbox, rng):
