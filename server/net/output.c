@@ -105,11 +105,6 @@ static void close_for_output(struct client *c) {
     client_close_soon(c, NULL);
 }
 
-/* The estimate comes first, because the measurement asks the kernel. */
-static bool machine_is_full(const struct keyspace *ks) {
-    return budget_spare_bytes(ks->budget, ks->replies.bytes) == 0 && !budget_machine_can_take(ks->budget, 1);
-}
-
 /* The default limit would take a small server past its sizing rule, or any server past its machine's memory.
  * A replica that has never answered is loading its snapshot, and always keeps that limit. */
 static bool has_outgrown_silence(const struct client *c, const struct conf_output_limit *limit,
@@ -122,7 +117,8 @@ static bool has_outgrown_silence(const struct client *c, const struct conf_outpu
     return bytes > base_bytes + memory_limit / SILENT_REPLICA_SHARE &&
            limit->hard_bytes == REPLICA_DEFAULT_BYTES && replica->state == REPLICA_ONLINE && !replica->far &&
            replica->has_acked &&
-           ((memory_limit && replica->silent_ticks >= SILENT_REPLICA_TICKS) || machine_is_full(ks));
+           ((memory_limit && replica->silent_ticks >= SILENT_REPLICA_TICKS) ||
+            budget_machine_is_full(ks->budget, ks->replies.bytes));
 }
 
 void client_check_output_limit(struct client *c) {

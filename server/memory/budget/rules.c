@@ -6,6 +6,7 @@
 #define FRAGMENTATION_SHARE 8                  /* fragmentation adds up to one part in so many to the data */
 #define PROCESS_BYTES       ((size_t)16 << 20) /* resident besides used memory: code, stacks, spare pages */
 #define RESERVE_SHARE       32                 /* one part in so many of the machine's memory stays free */
+#define TURN_INPUT_BYTES    ((size_t)32 << 20) /* the most that the event loop receives in one turn */
 
 #define WORKING_BYTES ((int64_t)8 << 20)
 #define WORKING_SHARE 20 /* working memory is WORKING_BYTES + maxmemory / WORKING_SHARE */
@@ -122,9 +123,22 @@ size_t budget_resident_spare_bytes(const struct memory_budget *b, size_t reply_b
                        resident_bytes + b->machine_bytes / RESERVE_SHARE / (with_reserve ? 2 : 1));
 }
 
+static size_t machine_reserve_bytes(const struct memory_budget *b) {
+    return b->machine_bytes - fits_machine_resident(b->machine_bytes);
+}
+
+static size_t measured_spare_bytes(const struct memory_budget *b, size_t reserve_bytes) {
+    return b->measure_resident ? spare_bytes(b, 0, b->measure_resident() + reserve_bytes) : SIZE_MAX;
+}
+
 bool budget_machine_can_take(const struct memory_budget *b, size_t bytes) {
-    size_t reserve_bytes = b->machine_bytes - fits_machine_resident(b->machine_bytes);
-    return b->measure_resident == NULL || bytes <= spare_bytes(b, 0, b->measure_resident() + reserve_bytes);
+    return bytes <= measured_spare_bytes(b, machine_reserve_bytes(b));
+}
+
+/* The estimate comes first, because the measurement asks the kernel. */
+bool budget_machine_is_full(const struct memory_budget *b, size_t reply_bytes) {
+    return budget_spare_bytes(b, reply_bytes) == 0 &&
+           measured_spare_bytes(b, MIN(machine_reserve_bytes(b), TURN_INPUT_BYTES)) == 0;
 }
 
 /* --- allowances beside the data --- */

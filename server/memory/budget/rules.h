@@ -50,6 +50,8 @@ size_t budget_resident_spare_bytes(const struct memory_budget *b, size_t reply_b
                                    bool with_reserve);
 /* Whether the process's resident memory can grow by `bytes`. This asks the kernel, so it is not cheap. */
 bool budget_machine_can_take(const struct memory_budget *b, size_t bytes);
+/* Whether the requests of one more turn could get the process killed for lack of memory. */
+bool budget_machine_is_full(const struct memory_budget *b, size_t reply_bytes);
 
 /* --- allowances beside the data --- */
 
