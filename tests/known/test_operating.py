@@ -1,4 +1,6 @@
 """Passwords and TLS, backups and recovery, and moving data from and to Redis."""
+import os
+
 import pytest
 from backup import test_assess as assessment
 from backup.test_command import start_backup
@@ -167,3 +169,17 @@ def test_idmpauto_recognizes_an_entry_from_redis(sandbox, redis8):
     (target.folder / "dump.rdb").write_bytes((source.folder / "dump.rdb").read_bytes())
     target.start().run(*add)
     expect(target.run("XLEN", "orders"), right=1, known=2)
+
+
+@problem("If you turn `appendonly` off after a crash")
+def test_a_write_in_the_clock_tick_of_a_snapshot_is_loaded_without_appendonly(sandbox):
+    server = sandbox.server("--appendonly", "yes", "--appendfsync", "always")
+    replies(server.connect(), [("SET", "key", "old"), ("SAVE",)])
+    server.run("SET", "key", "new")
+    server.kill()
+    (increment,) = server.folder.glob("appendonlydir/*.incr.aof")
+    os.utime(server.folder / "dump.rdb", ns=(increment.stat().st_mtime_ns,) * 2)
+    server.options += ["--appendonly", "no"]
+    value = server.start().run("GET", "key")
+    assert value == "new" or ("so it is kept" in server.log() and increment.exists())
+    expect(value, right="new", known="old")
