@@ -92,7 +92,9 @@ def test_an_earlier_release_starts_with_the_latest_data(sandbox, request, releas
     current, earlier = sandbox.build, request.getfixturevalue(release)
     _, machine = start(sandbox)
     machine.client().save()
-    machine.client().set("key", "after the snapshot")
+    (snapshot,), (increment,) = machine.folder.glob("*/dump.rdb"), machine.folder.glob("*/appendonlydir/*.incr.aof")
+    wait_until(lambda: machine.client().set("key", "after the snapshot") and increment.stat().st_mtime > snapshot.stat().st_mtime,
+               "the times of the files, which advance in ticks, show that the snapshot is outdated")
     crash(machine)
     sandbox.build = earlier
     machine.up()
