@@ -196,13 +196,37 @@ def test_a_subscriber_outlasts_orderly_restarts_and_crashes_just_after_a_message
     assert listener.read()[-1] == b"5"
 
 
-@pytest.mark.xfail(strict=True, raises=KnownProblem, reason="a shard without replicas has no copy of a message, because no file gets one")
-def test_a_crash_without_replicas_loses_no_message_in_flight(sandbox):
-    deployment, far = start(sandbox, {"one": 1}, *options_for("restart"))
+def restart_all(deployment):
+    """No server sees another one end."""
+    for step in "pause", "kill", "start":
+        for server in deployment.servers:
+            getattr(server, step)()
+
+
+def test_messages_that_were_sent_to_a_stalled_shard_arrive_after_all_its_servers_crash(sandbox):
+    """The channel matches the default of `wait-for-keys`."""
+    deployment, far = start(sandbox, {"one": 2}, *options_for("restart"))
+    listener, publisher = listen(deployment, far, "SUBSCRIBE", "socket.io#/#"), deployment.proxy.connect()
+    assert publisher.run("PUBLISH", "socket.io#/#", 0) == 1
+    expect(listener, [0])
+    deployment.primary("one").pause()
+    for n in range(1, 5):
+        publisher.send("PUBLISH", "socket.io#/#", n)
+    assert not select.select([publisher.socket], [], [], 0.2)[0]
+    restart_all(deployment)
+    publisher.send("PUBLISH", "socket.io#/#", 5)
+    expect(listener, range(1, 6))
+
+
+@pytest.mark.xfail(strict=True, raises=KnownProblem, reason="only running servers have a copy of a message, because no file gets one")
+@pytest.mark.parametrize("servers", [1, 2])
+def test_a_crash_of_all_servers_loses_no_message_in_flight(sandbox, servers):
+    deployment, far = start(sandbox, {"one": servers}, *options_for("restart"))
     listener = listen(deployment, far, "SUBSCRIBE", "news")
     with far.paused():
         pipeline(deployment.proxy.connect(), [("PUBLISH", "news", BALLAST)] * 60)
-        fail(deployment, "one", "restart")
+        restart_all(deployment)
+        deployment.wait_for_writes()
     wait_until(lambda: deployment.proxy.run("PUBLISH", "news", "end"), "the shard has the subscription again")
     expect_known(len(list(iter(lambda: listener.read()[-1], b"end"))) < 60, right=False, known=True)
 
