@@ -43,19 +43,34 @@
  * replies begins. Without it a limit of a few bytes would keep out whoever wants to correct it. */
 #define OUTPUT_FREE_BYTES (16 * 1024)
 
+static bool is_downlink(const struct client *c) {
+    const uint64_t flags = SESSION_PROXY | SESSION_SUBSCRIBED;
+    return (c->session.flags & flags) == flags;
+}
+
+/* A proxy's subscribers stay connected through a crash, and no file has their messages. So a downlink's
+ * output leaves before the replies that acknowledge those messages. */
 void client_output_ready(struct client *c) {
     if (c->state & CLIENT_CLOSED) return;
     if (unlikely(c->state & CLIENT_DELAYED)) {
         c->state &= ~(uint32_t)CLIENT_DELAYED;
         list_remove(&c->output);
     }
-    if (!list_linked(&c->output)) list_append(&c->net->output, &c->output);
+    if (list_linked(&c->output)) return;
+    if (unlikely(is_downlink(c)))
+        list_prepend(&c->net->output, &c->output);
+    else
+        list_append(&c->net->output, &c->output);
 }
 
 /* Messages to subscribers cost the kernel far more to send than the server to write, so those of several busy
- * turns go out together. */
+ * turns go out together. A downlink's messages cannot wait, because their replies would overtake them. */
 void client_push_ready(struct client *c) {
     struct net *net = c->net;
+    if (unlikely(is_downlink(c))) {
+        client_output_ready(c);
+        return;
+    }
     if (list_empty(&net->pushes)) net->pushes_since_us = io_now_us(net->io);
     c->state |= CLIENT_DELAYED;
     list_append(&net->pushes, &c->output);
@@ -127,8 +142,7 @@ void client_check_output_limit(struct client *c) {
     if (likely(limit->hard_bytes == 0 && limit->soft_bytes == 0) || client_is_unlimited(c)) return;
     size_t bytes = client_output_bytes(c);
     if (bytes <= OUTPUT_FREE_BYTES) bytes = 0;
-    if (bytes && c->session.flags & SESSION_PROXY && c->session.flags & SESSION_SUBSCRIBED)
-        bytes = bytes_per_subscription(c, bytes);
+    if (bytes && is_downlink(c)) bytes = bytes_per_subscription(c, bytes);
     if (unlikely(c->session.replica != NULL)) {
         bytes += c->session.replica->owed;
         if (bytes <= *net->parts.backlog_size) bytes = 0; /* it could go on from there anyway */
@@ -406,13 +420,13 @@ void net_withheld_failed(struct net *net, const char *error) {
 
 /* How far the journal must be safe before what the session has written may leave; 0: it may. Messages and
  * events from others may tell of the last write of all. */
-static uint64_t needed_position(const struct client *c) {
+static uint64_t needed_position(struct client *c) {
     const struct net *net = c->net;
     if (likely(!net->gate->promised) || net->gate->suspended) return 0;
     if (c->session.flags & SESSION_REPLICA) return 0; /* what it gets is how writes become safe */
-    uint64_t position = c->session.gate_position;
-    if ((c->state & CLIENT_PUSHED) && net->keyspace->unit.journal_position > position)
-        position = net->keyspace->unit.journal_position;
+    uint64_t last = net->keyspace->unit.journal_position;
+    c->session.gate_position = MIN(c->session.gate_position, last); /* see commit_gate_wait_with_pushes */
+    uint64_t position = c->state & CLIENT_PUSHED ? last : c->session.gate_position;
     return position > net->gate->safe ? position : 0;
 }
 

@@ -218,17 +218,58 @@ def test_messages_that_were_sent_to_a_stalled_shard_arrive_after_all_its_servers
     expect(listener, range(1, 6))
 
 
-@pytest.mark.xfail(strict=True, raises=KnownProblem, reason="only running servers have a copy of a message, because no file gets one")
+def heard_until_the_end(deployment, listener):
+    deployment.wait_for_writes()
+    wait_until(lambda: deployment.proxy.run("PUBLISH", "news", "end"), "the shard has the subscription again")
+    return list(iter(lambda: listener.read()[-1], b"end"))
+
+
+def test_a_crash_just_after_the_reply_loses_no_message(sandbox):
+    """The server accepts the sleeper in the turn of the message, so it sleeps in the next turn."""
+    deployment, far = start(sandbox, {"one": 1}, "--appendonly", "yes")
+    listener, server = listen(deployment, far, "SUBSCRIBE", "news"), deployment.primary("one")
+    publisher = server.connect()
+    publisher.run("PUBLISH", "news", "first")
+    expect(listener, ["first"])
+    with server.paused():
+        publisher.send("PUBLISH", "news", "last")
+        sleeper = server.connect()
+        sleeper.send("DEBUG", "SLEEP", 2)
+    assert publisher.read() == 1
+    restart_all(deployment)
+    assert heard_until_the_end(deployment, listener) == [b"last"]
+
+
+@pytest.mark.parametrize("words", [("PUBLISH", "news", "last"), ("EVAL", CALL, 1, TWO, "PUBLISH", "news", "last")], ids=["direct", "relayed"])
+@pytest.mark.parametrize("write_comes", ["before", "after"])
+def test_a_message_that_waits_behind_a_write_is_not_acknowledged_first(sandbox, words, write_comes):
+    """Or a crash would lose it. The write is another client's, and may run in the same turn of the server."""
+    deployment, far = start(sandbox, {"one": 1, "two": 1}, *options_for("restart"))
+    listener, server = listen(deployment, far, "SUBSCRIBE", "news"), deployment.primary("one")
+    publisher, writer = deployment.proxy.connect(), server.connect()
+    publisher.run(*words)
+    expect(listener, ["last"])
+    writer.run("DEBUG", "AOF-FLUSH-SLEEP", 500000)
+    with server.paused():
+        sends = [lambda: writer.send("SET", ONE, 1), lambda: publisher.send(*words)]
+        for send in sends if write_comes == "before" else reversed(sends):
+            send()
+            assert not select.select([publisher.socket], [], [], 0.1)[0]
+    assert publisher.read() == 1
+    restart_all(deployment)
+    assert heard_until_the_end(deployment, listener) == [b"last"]
+
+
+@pytest.mark.xfail(strict=True, raises=KnownProblem, reason="only running servers have the messages that a stalled proxy cannot take")
 @pytest.mark.parametrize("servers", [1, 2])
-def test_a_crash_of_all_servers_loses_no_message_in_flight(sandbox, servers):
+def test_a_crash_of_all_servers_loses_no_message_for_a_stalled_proxy(sandbox, servers):
     deployment, far = start(sandbox, {"one": servers}, *options_for("restart"))
     listener = listen(deployment, far, "SUBSCRIBE", "news")
     with far.paused():
         pipeline(deployment.proxy.connect(), [("PUBLISH", "news", BALLAST)] * 60)
         restart_all(deployment)
         deployment.wait_for_writes()
-    wait_until(lambda: deployment.proxy.run("PUBLISH", "news", "end"), "the shard has the subscription again")
-    expect_known(len(list(iter(lambda: listener.read()[-1], b"end"))) < 60, right=False, known=True)
+    expect_known(len(heard_until_the_end(deployment, listener)) < 60, right=False, known=True)
 
 
 def test_a_subscriber_changes_its_channels_during_a_slow_failover(sandbox):
