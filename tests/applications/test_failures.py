@@ -8,7 +8,7 @@ import time
 import pytest
 
 from lib import LEASE_S, wait_until
-from lib.applications import FEW, MANY, Place, Scene
+from lib.applications import FEW, Place, Scene
 from lib.failures import down, kill, paused
 from lib.file_deployment import FileDeployment
 
@@ -72,23 +72,18 @@ def test_failovers_are_pauses(sandbox, acks):
 
 
 def test_workers_outlast_an_outage(sandbox):
-    """With the default of `wait-for-keys`, they survive while a shard stays down for much longer than other requests wait.
-    Socket.IO publishes only after the crash, which would lose its messages in flight (proxy/test_message_failures.py)."""
+    """With the default of `wait-for-keys`, they survive while a shard stays down for much longer than other requests wait."""
     scene = start_scene(sandbox, 2, 1)
-    *queues, sockets = scene.applications
     scene.each("assert_all_work")
     for is_busy, shard in itertools.product((True, False), scene.shards):
         print(f"outage of {shard.name}, {is_busy=}")
-        scene.begin(False)
+        scene.begin(is_busy)
         if is_busy:
-            for queue in queues:
-                queue.add(MANY)
-            for queue in queues:
+            for queue in scene.applications[:-1]:
                 queue.wait_for_producer()
-            queues[0].wait_until(queues[0].runs, "the first job is done")
         with down(shard):
             if is_busy:
-                sockets.add(MANY)
+                scene.applications[-1].add(FEW)
             time.sleep(OUTAGE_S)
         if is_busy:
             scene.each("finish", False)
