@@ -17,7 +17,7 @@ from lib.usage import Meter, Usage, obstacle_to_counting_calls, total_of
 
 from .systems import System
 
-BACKGROUND_BYTES_PER_S = 300  # pings, marks in the file, and confirmations of receipts
+BACKGROUND_BYTES_PER_S = 300  # of each primary: pings, marks in the file, and confirmations of receipts
 BACKGROUND_DELAY_S = 2  # what belongs to earlier requests may come this late
 SAMPLE_S = 0.02
 LONE_REQUESTS = 40
@@ -85,7 +85,7 @@ class ByteMeter:
         if self.system.target.replicas:
             counts["stream"] = stream_bytes(self.system) - self.streamed
         seconds = time.monotonic() - self.began_s + BACKGROUND_DELAY_S
-        background = BACKGROUND_BYTES_PER_S * seconds
+        background = BACKGROUND_BYTES_PER_S * seconds * len(self.system.target.primaries)
         return {figure: Cost(max(count - background, 0) / operations, count / operations, seconds / operations)
                 for figure, count in counts.items()}
 
