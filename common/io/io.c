@@ -228,6 +228,10 @@ int io_turn(struct io *io, int64_t timeout_us) {
     return io->callbacks;
 }
 
+void io_send_on_sockets_first(struct io *io) {
+    io->sockets_go_first = true;
+}
+
 int64_t io_now_us(const struct io *io) {
     return io->now_us;
 }

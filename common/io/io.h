@@ -56,6 +56,9 @@ bool io_engine_parse(const char *word, enum io_engine *out); /* the words of the
  * long as it takes; 0: not at all), reads the clocks, delivers everything that is there. Returns the number
  * of callbacks. What callbacks queue is submitted by the next turn. */
 int io_turn(struct io *io, int64_t timeout_us);
+/* A turn sends through shared memory first. After this call, the next turn sends on sockets first, which may
+ * cost a system call. */
+void io_send_on_sockets_first(struct io *io);
 
 /* The turn's time: read once per turn, after the wait. */
 int64_t io_now_us(const struct io *io);  /* monotonic */

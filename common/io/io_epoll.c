@@ -416,6 +416,7 @@ const struct io_engine_ops io_epoll_engine = {
     .init = init,
     .deinit = deinit,
     .wait = wait,
+    .submit = send_all,
     .deliver = deliver,
     .clocks = io_clocks_real,
     .recv_start = recv_start,

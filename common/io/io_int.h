@@ -76,6 +76,7 @@ struct io_engine_ops {
     void (*deinit)(struct io *io);
     /* Submits, waits up to timeout_us (negative: forever), returns; deliver then hands out what came. */
     void (*wait)(struct io *io, int64_t timeout_us);
+    void (*submit)(struct io *io); /* ahead of `wait`; only for engines that allow shared memory */
     void (*deliver)(struct io *io);
     void (*clocks)(struct io *io);
 
@@ -217,6 +218,7 @@ struct io {
     int64_t woke_us;            /* when its wait ended */
     uint64_t bytes_before_turn; /* sent and received */
     bool in_turn;
+    bool sockets_go_first;
     struct io_bufs bufs;
     struct io_config config;
     struct io_stats stats;

@@ -77,6 +77,8 @@ static bool try_send(struct shm_link *link) {
 
 int64_t io_shm_before_wait(struct io *io, int64_t timeout_us) {
     struct io_shm *shm = io->shm;
+    if (unlikely(io->sockets_go_first) && !list_empty(&shm->unsent)) io->ops->submit(io);
+    io->sockets_go_first = false;
     LIST_FOR(it, next, &shm->unsent) {
         struct io_stream *s = LIST_OWNER(it, struct io_stream, sends);
         if (!try_send(io_shm_link_of(s))) continue;

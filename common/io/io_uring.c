@@ -94,6 +94,12 @@ static int enter(struct io *io, unsigned submit, unsigned wait_count, unsigned f
     return uring_enter(&u->ring, submit, wait_count, flags | IORING_ENTER_EXT_ARG, &arg);
 }
 
+/* The turn's next call sees any error again. */
+static void submit_now(struct io *io) {
+    unsigned count = flush(uring_of(io));
+    if (count) enter(io, count, 0, 0, 0);
+}
+
 static void scratch_free(struct uring *u) {
     while (u->scratch) {
         struct scratch *next = u->scratch->next;
@@ -350,7 +356,7 @@ static void file_write(struct io *io, struct io_file_op *op) {
         sqe->flags = IOSQE_ASYNC;
     note_file(io, op);
     /* Somebody waits for it, and the turn may have much to do first. */
-    if (op->kind == IO_FILE_WRITE_DURABLE) enter(io, flush(uring_of(io)), 0, 0, 0);
+    if (op->kind == IO_FILE_WRITE_DURABLE) submit_now(io);
 }
 
 static void file_sync(struct io *io, struct io_file_op *op) {
@@ -752,6 +758,7 @@ const struct io_engine_ops io_uring_engine = {
     .init = init,
     .deinit = deinit,
     .wait = submit_and_wait,
+    .submit = submit_now,
     .deliver = deliver,
     .clocks = io_clocks_real,
     .recv_start = recv_start,

@@ -532,6 +532,7 @@ static bool send_some(struct client *c) {
         bytes += chunk->len;
     }
     if (count == 0) return false;
+    if (unlikely(is_downlink(c))) io_send_on_sockets_first(c->net->io);
     c->out_unsent = chunk;
     c->active_ms = net_now_ms(c->net); /* a client that has waited long for this reply is not idle */
     const uint64_t more = SESSION_CLOSE_AFTER_REPLY | SESSION_REPLICA; /* a full sync goes on from on_sent */
