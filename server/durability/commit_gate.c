@@ -82,10 +82,6 @@ void commit_gate_saw_all(struct commit_gate *gate, struct session *s) {
     wait_for(gate, s, gate->last);
 }
 
-void commit_gate_wait_with_pushes(struct commit_gate *gate, struct session *s) {
-    if (gate->promised && !gate->suspended) wait_for(gate, s, UINT64_MAX);
-}
-
 void commit_gate_advance(struct commit_gate *gate, uint64_t position) {
     if (position <= gate->safe) return;
     gate->safe = position;

@@ -66,9 +66,6 @@ uint64_t commit_gate_position_of(const struct commit_gate *gate, uint64_t hash);
 /* The session's next replies depend on the last write to a key of this hash (or, _all, of any key). */
 void commit_gate_saw(struct commit_gate *gate, struct session *s, uint64_t hash);
 void commit_gate_saw_all(struct commit_gate *gate, struct session *s);
-/* The session's next replies wait for all writes up to the end of this turn, as the turn's pushes do. Its
- * gate_position is UINT64_MAX until the network layer collects the replies and knows that position. */
-void commit_gate_wait_with_pushes(struct commit_gate *gate, struct session *s);
 /* Call it when output is held until `safe` advances. A replica's journal delays its writes to batch them,
  * unless it is told of such a wait. */
 static inline void commit_gate_note_wait(const struct commit_gate *gate) {

@@ -585,7 +585,7 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
     run_request(x, r, p, false);
 }
 
-struct session *exec_running_session(const struct exec *x) {
+const struct session *exec_running_session(const struct exec *x) {
     return x->running;
 }
 

@@ -72,7 +72,7 @@ void exec_run(struct exec *x, struct call *call);
 
 /* The session of the request under way, NULL between requests. Messages for it wait until its command has
  * replied. */
-struct session *exec_running_session(const struct exec *x);
+const struct session *exec_running_session(const struct exec *x);
 
 /* Lets go of what exec and the keyspace hold for a session that is about to be freed (MULTI queue, watches,
  * its waiting request). */

@@ -157,8 +157,8 @@ struct exec {
     struct receipt_table *receipts;       /* borrowed; set before any session is numbered */
     const struct exec_request *batch_end; /* behind the requests of the running batch */
 
-    struct session *running;    /* whose request it is, NULL between requests */
-    const struct call *current; /* the command under way; of an EXEC, the one that it runs */
+    const struct session *running; /* whose request it is, NULL between requests */
+    const struct call *current;    /* the command under way; of an EXEC, the one that it runs */
     double us_per_cycle;
     uint64_t cycles_per_us;
     uint64_t cycles;        /* when the command before this one ended */

@@ -171,7 +171,7 @@ bool exec_listen(struct exec *x, const struct slice **argv, int *argc) {
 void exec_yield(struct exec *x) {
     struct yield_state *y = &x->yield;
     struct keyspace *ks = x->keyspace;
-    struct session *running = x->running;
+    const struct session *running = x->running;
     const struct call *current = x->current;
     int64_t now_ms = ks->now_ms, slept_ms = ks->slept_ms;
     exec_trial_forgo_undo(x); /* the request's bytes are consumed */

@@ -420,13 +420,13 @@ void net_withheld_failed(struct net *net, const char *error) {
 
 /* How far the journal must be safe before what the session has written may leave; 0: it may. Messages and
  * events from others may tell of the last write of all. */
-static uint64_t needed_position(struct client *c) {
+static uint64_t needed_position(const struct client *c) {
     const struct net *net = c->net;
     if (likely(!net->gate->promised) || net->gate->suspended) return 0;
     if (c->session.flags & SESSION_REPLICA) return 0; /* what it gets is how writes become safe */
-    uint64_t last = net->keyspace->unit.journal_position;
-    c->session.gate_position = MIN(c->session.gate_position, last); /* see commit_gate_wait_with_pushes */
-    uint64_t position = c->state & CLIENT_PUSHED ? last : c->session.gate_position;
+    uint64_t position = c->session.gate_position;
+    if ((c->state & CLIENT_PUSHED) && net->keyspace->unit.journal_position > position)
+        position = net->keyspace->unit.journal_position;
     return position > net->gate->safe ? position : 0;
 }
 

@@ -14,7 +14,6 @@
 #include "server/exec/connection_halt.h"
 #include "server/net/net_int.h"
 #include "server/receipts/core/numbered.h"
-#include <sys/param.h>
 
 struct needs {
     uint64_t position; /* at the commit gate */
@@ -94,7 +93,6 @@ bool postponed_end_turn(struct client *c) {
     end_span(p, &c->session);
     p->span_start = 0;
     if (!c->net->gate->promised || c->net->gate->suspended) p->highest.position = 0;
-    p->highest.position = MIN(p->highest.position, c->net->keyspace->unit.journal_position);
     if (!is_safe(c->net, &p->highest)) return true;
     buf_clear(&p->spans);
     p->highest = (struct needs){0};
@@ -128,7 +126,7 @@ static struct postponed_reply *postpone(struct client *c, const struct gate_mark
                                         const struct span *span) {
     struct postponed *p = c->postponed;
     struct needs needs = span->needs;
-    needs.position = MIN(needs.position, mark->position); /* the end of its turn, or 0 if it was suspended */
+    if (mark->position == 0) needs.position = 0; /* the gate was suspended */
     if (is_safe(c->net, &needs)) return NULL;
     struct postponed_reply *r = mem_alloc(sizeof(*r));
     *r = (struct postponed_reply){

@@ -307,10 +307,9 @@ static __attribute__((noinline)) size_t publish_with_tail(struct pubsub *ps, str
     uint64_t journaled = ps->journaled_messages;
     size_t receivers = ps->cluster.forward ? publish_in_cluster(ps, channel, message, sharded, in_transaction)
                                            : pubsub_publish(ps, channel, message, sharded);
-    struct session *s = exec_running_session(ps->exec);
-    if (s == NULL || ps->journaled_messages == journaled || bundle_holds(ps)) return receivers;
-    commit_gate_wait_with_pushes(exec_commit_gate(ps->exec), s);
-    if (ordered_publisher(ps)) tail_await_replicas(ps, s);
+    struct session *s =
+        ps->journaled_messages != journaled && !bundle_holds(ps) ? ordered_publisher(ps) : NULL;
+    if (s) tail_await_replicas(ps, s);
     return receivers;
 }
 
@@ -372,9 +371,7 @@ void bundle_take_entry(struct pubsub *ps, const struct relay_entry *e, struct se
     else
         publish_in(ps, e->stamp ? &part : NULL, &m, TO_ORDERED_DOWNLINKS);
     if (e->kind == RELAY_FOREIGN) publish_in(ps, NULL, &m, TO_OTHERS);
-    if (sender == NULL || ps->journaled_messages == journaled) return;
-    commit_gate_wait_with_pushes(exec_commit_gate(ps->exec), sender);
-    tail_await_replicas(ps, sender);
+    if (sender && ps->journaled_messages != journaled) tail_await_replicas(ps, sender);
 }
 
 /* --- ending --- */

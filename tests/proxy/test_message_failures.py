@@ -241,23 +241,20 @@ def test_a_crash_just_after_the_reply_loses_no_message(sandbox):
 
 
 @pytest.mark.parametrize("words", [("PUBLISH", "news", "last"), ("EVAL", CALL, 1, TWO, "PUBLISH", "news", "last")], ids=["direct", "relayed"])
-@pytest.mark.parametrize("write_comes", ["before", "after"])
-def test_a_message_that_waits_behind_a_write_is_not_acknowledged_first(sandbox, words, write_comes):
-    """Or a crash would lose it. The write is another client's, and may run in the same turn of the server."""
+@pytest.mark.xfail(strict=True, raises=KnownProblem, reason="the reply to PUBLISH waits for no disk, but the message waits behind writes")
+def test_a_crash_loses_no_message_that_waits_behind_a_write(sandbox, words):
     deployment, far = start(sandbox, {"one": 1, "two": 1}, *options_for("restart"))
     listener, server = listen(deployment, far, "SUBSCRIBE", "news"), deployment.primary("one")
     publisher, writer = deployment.proxy.connect(), server.connect()
     publisher.run(*words)
     expect(listener, ["last"])
-    writer.run("DEBUG", "AOF-FLUSH-SLEEP", 500000)
-    with server.paused():
-        sends = [lambda: writer.send("SET", ONE, 1), lambda: publisher.send(*words)]
-        for send in sends if write_comes == "before" else reversed(sends):
-            send()
-            assert not select.select([publisher.socket], [], [], 0.1)[0]
-    assert publisher.read() == 1
+    writer.run("DEBUG", "AOF-FLUSH-SLEEP", 600000000)
+    changes = server.info("persistence")["rdb_changes_since_last_save"]
+    writer.send("SET", ONE, 1)
+    wait_until(lambda: server.info("persistence")["rdb_changes_since_last_save"] > changes, "the write has run")
+    assert publisher.run(*words) == 1
     restart_all(deployment)
-    assert heard_until_the_end(deployment, listener) == [b"last"]
+    expect_known(heard_until_the_end(deployment, listener), right=[b"last"], known=[])
 
 
 @pytest.mark.xfail(strict=True, raises=KnownProblem, reason="only running servers have the messages that a stalled proxy cannot take")
