@@ -144,7 +144,7 @@ static void output_pending(struct session *s) {
         pubsub_session_deliver(s);
     }
     c->state |= CLIENT_PUSHED;
-    if (!list_linked(&c->output)) client_push_ready(c);
+    client_push_ready(c);
     client_check_output_limit(c);
     client_memory_changed(c);
 }

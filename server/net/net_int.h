@@ -74,6 +74,7 @@ struct query {
 /* Part of the output that the commit gate holds: all from `chunk` on, until the next mark. */
 struct gate_mark {
     uint64_t position;
+    uint64_t push_position; /* of the pushes that its replies acknowledge; see waits_for_pushes */
     struct resp_chunk *chunk;
     struct durability_wait *durability_wait; /* owned: what else it waits for; NULL: nothing */
     bool withheld;                           /* … for net_withhold to end */
@@ -102,6 +103,7 @@ enum client_state {
     CLIENT_CLOGGED = 1 << 9,   /* its commands wait until its output has shrunk */
     CLIENT_HAS_HEIR = 1 << 10, /* in net.heirs */
     CLIENT_IS_OVERDUE = 1 << 11,           /* its proxy has missed a health check (proxies.h) */
+    CLIENT_PUBLISHED = 1 << 12,            /* its requests of this turn have pushed to a downlink */
     CLIENT_NAMED_BY_CERTIFICATE = 1 << 15, /* its certificate is yet to be looked at for a user */
     CLIENT_UNLIMITED = 1 << 16,            /* see net_session_lift_limits */
     CLIENT_LOGGED_OUT = 1 << 17, /* it was logged in before a RESET, and may have replies from then */
@@ -191,6 +193,7 @@ struct net {
     bool started, closing;
     enum net_withheld withheld;
     struct link postponing; /* connections with postponed replies */
+    uint64_t late_position; /* the disk counts as stalled until the journal is safe up to here */
 
     struct listeners listeners;
     struct io_lockfile unix_lock; /* of the Unix socket's path */

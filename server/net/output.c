@@ -68,9 +68,11 @@ void client_output_ready(struct client *c) {
 void client_push_ready(struct client *c) {
     struct net *net = c->net;
     if (unlikely(is_downlink(c))) {
+        const struct session *publisher = exec_running_session(net->exec);
+        if (publisher && net_session_is_client(publisher)) client_of(publisher)->state |= CLIENT_PUBLISHED;
         client_output_ready(c);
-        return;
     }
+    if (list_linked(&c->output)) return;
     if (list_empty(&net->pushes)) net->pushes_since_us = io_now_us(net->io);
     c->state |= CLIENT_DELAYED;
     list_append(&net->pushes, &c->output);
@@ -187,7 +189,8 @@ static inline void resume_input(struct client *c) {
 /* --- the commit gate --- */
 
 /* Takes what the session waits for besides. */
-static void add_mark(struct client *c, struct resp_chunk *chunk, uint64_t position, bool withheld) {
+static void add_mark(struct client *c, struct resp_chunk *chunk, uint64_t position, uint64_t push_position,
+                     bool withheld) {
     struct gate_marks *m = c->marks;
     if (m == NULL) {
         m = c->marks = mem_zalloc(sizeof(*m));
@@ -210,7 +213,8 @@ static void add_mark(struct client *c, struct resp_chunk *chunk, uint64_t positi
         }
     }
     struct gate_mark *mark = &m->marks[m->count++];
-    *mark = (struct gate_mark){position, chunk, .withheld = withheld, .since_ms = net_now_ms(c->net)};
+    *mark = (struct gate_mark){position, push_position, chunk, .withheld = withheld,
+                               .since_ms = net_now_ms(c->net)};
     if (c->postponed) {
         postponed_fill_mark(c->postponed, mark);
     } else {
@@ -236,8 +240,14 @@ static void free_marks(struct client *c) {
     c->session.flags &= ~(uint64_t)SESSION_GATED;
 }
 
+/* A downlink's pushes wait for the writes before them, and a crash loses what waits. So the publisher's
+ * replies wait as long, unless the disk has stalled: Redis answers PUBLISH then. */
+static bool waits_for_pushes(const struct net *net, uint64_t push_position) {
+    return push_position > net->gate->safe && net->late_position <= net->gate->safe && !net->gate->suspended;
+}
+
 static bool may_leave(const struct net *net, const struct gate_mark *mark) {
-    if (unlikely(mark->withheld && net->withheld)) return false;
+    if (unlikely(mark->withheld && net->withheld) || waits_for_pushes(net, mark->push_position)) return false;
     return mark->position <= net->gate->safe && durability_reached(net->durability, mark->durability_wait);
 }
 
@@ -333,6 +343,7 @@ static void postpone_marks(struct client *c) {
 
 void net_gate_failed(void *owner, const char *error) {
     struct net *net = owner;
+    net_gate_opened(net); /* for the replies that only wait for pushes */
     LIST_FOR(it, tmp, &net->gated) {
         struct client *c = LIST_OWNER(it, struct gate_marks, link)->client;
         postpone_marks(c);
@@ -350,9 +361,10 @@ void net_durability_check(struct net *net) {
     int64_t late_ms = net_now_ms(net) - *net->parts.ack_timeout_ms;
     LIST_FOR(it, tmp, &net->gated) {
         struct client *c = LIST_OWNER(it, struct gate_marks, link)->client;
-        if (c->postponed &&
-            (postponed_wait_is_long(c) || c->marks->marks[c->marks->first].since_ms <= late_ms))
-            postpone_marks(c);
+        const struct gate_mark *oldest = &c->marks->marks[c->marks->first];
+        if (net_now_ms(net) - oldest->since_ms >= HALT_AFTER_MS)
+            net->late_position = MAX(net->late_position, MAX(oldest->position, oldest->push_position));
+        if (c->postponed && (postponed_wait_is_long(c) || oldest->since_ms <= late_ms)) postpone_marks(c);
         while (c->marks) {
             const struct gate_mark *mark = &c->marks->marks[c->marks->first];
             if (!durability_awaits_replicas(net->durability, mark->durability_wait)) break;
@@ -430,6 +442,12 @@ static uint64_t needed_position(const struct client *c) {
     return position > net->gate->safe ? position : 0;
 }
 
+static uint64_t needed_push_position(const struct client *c) {
+    if (likely(!(c->state & CLIENT_PUBLISHED)) || !c->net->gate->promised) return 0;
+    uint64_t position = c->net->keyspace->unit.journal_position;
+    return waits_for_pushes(c->net, position) ? position : 0;
+}
+
 /* What is kept by now is forgotten. */
 static bool waits_for_durability(struct client *c) {
     if (!durability_reached(c->net->durability, c->session.durability_wait)) return true;
@@ -502,10 +520,10 @@ static void collect(struct client *c) {
     join_loans(chain, &last, &memory, pool);
     c->session.unsent_bytes += bytes;
     if (c->session.numbering) c->session.numbering->collected += bytes;
-    uint64_t position = needed_position(c);
+    uint64_t position = needed_position(c), push_position = needed_push_position(c);
     bool withheld = unlikely(c->net->withheld == NET_WITHHELD_ALL) &&
                     !(c->session.flags & (SESSION_REPLICA | SESSION_PEER));
-    if (unlikely(c->out_last) && !awaits_durability && goes_into_last(c, chain, position)) {
+    if (unlikely(c->out_last) && !awaits_durability && !push_position && goes_into_last(c, chain, position)) {
         struct resp_chunk *rest = chain->next;
         memory -= resp_chunk_own_memory(chain);
         chain->next = NULL;
@@ -513,7 +531,8 @@ static void collect(struct client *c) {
         if (likely(rest == NULL)) return;
         chain = rest;
     }
-    if (unlikely(position || awaits_durability || withheld)) add_mark(c, chain, position, withheld);
+    if (unlikely(position || push_position || awaits_durability || withheld))
+        add_mark(c, chain, position, push_position, withheld);
     c->session.unsent_memory += memory;
     c->net->memory.fresh += memory > bytes ? memory : bytes;
     append_chain(c, chain, last);
@@ -569,7 +588,7 @@ static void flush(struct client *c) {
     }
     if (likely(!exec_session_has_yielded(c->net->exec, &c->session)) || exec_is_listening(c->net->exec))
         collect(c); /* else it is still being written */
-    c->state &= ~(uint32_t)CLIENT_PUSHED;
+    c->state &= ~(uint32_t)(CLIENT_PUSHED | CLIENT_PUBLISHED);
     if (unlikely(c->marks != NULL) && c->postponed && postponed_wait_is_long(c)) postpone_marks(c);
     client_check_output_limit(c);
     session_note_replies(c->net->keyspace, &c->session);

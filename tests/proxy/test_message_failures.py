@@ -17,6 +17,7 @@ pytestmark = pytest.mark.fixed_slots
 ONE, TWO = "{b}", "{a}"
 CALL = "redis.call('INCR', KEYS[1]) return redis.call(unpack(ARGV))"
 BALLAST = "x" * 100000  # sixty of them are more than a connection holds, and less than a tail does
+STALL_S = 0.099  # the server counts 100 ms in whole milliseconds
 
 
 def start(sandbox, groups, *options, program=None):
@@ -240,21 +241,37 @@ def test_a_crash_just_after_the_reply_loses_no_message(sandbox):
     assert heard_until_the_end(deployment, listener) == [b"last"]
 
 
-@pytest.mark.parametrize("words", [("PUBLISH", "news", "last"), ("EVAL", CALL, 1, TWO, "PUBLISH", "news", "last")], ids=["direct", "relayed"])
-@pytest.mark.xfail(strict=True, raises=KnownProblem, reason="the reply to PUBLISH waits for no disk, but the message waits behind writes")
-def test_a_crash_loses_no_message_that_waits_behind_a_write(sandbox, words):
+def crash_after_publishing_behind_a_write(sandbox, way, delay_us):
+    """Returns what the subscriber hears, and the seconds from another client's write to the publisher's reply."""
     deployment, far = start(sandbox, {"one": 1, "two": 1}, *options_for("restart"))
     listener, server = listen(deployment, far, "SUBSCRIBE", "news"), deployment.primary("one")
-    publisher, writer = deployment.proxy.connect(), server.connect()
+    words = ("EVAL", CALL, 1, TWO) * (way == "script") + ("PUBLISH", "news", "last")
+    publisher, writer = (server if way == "server" else deployment.proxy).connect(), server.connect()
     publisher.run(*words)
     expect(listener, ["last"])
-    writer.run("DEBUG", "AOF-FLUSH-SLEEP", 600000000)
-    changes = server.info("persistence")["rdb_changes_since_last_save"]
+    changes, began = server.info("persistence")["rdb_changes_since_last_save"], time.monotonic()
+    writer.run("DEBUG", "AOF-FLUSH-SLEEP", delay_us)
     writer.send("SET", ONE, 1)
     wait_until(lambda: server.info("persistence")["rdb_changes_since_last_save"] > changes, "the write has run")
     assert publisher.run(*words) == 1
+    server.pause()
+    seconds = time.monotonic() - began
     restart_all(deployment)
-    expect_known(heard_until_the_end(deployment, listener), right=[b"last"], known=[])
+    return heard_until_the_end(deployment, listener), seconds
+
+
+@pytest.mark.parametrize("way", ["server", "proxy", "script"])
+def test_a_crash_loses_no_message_that_waits_behind_a_write(sandbox, way):
+    """On a busy machine, the write may take so long that the disk counts as stalled."""
+    heard, seconds = crash_after_publishing_behind_a_write(sandbox, way, 40000)
+    assert heard == [b"last"] or (heard == [] and seconds >= STALL_S)
+
+
+@pytest.mark.parametrize("way", ["server", "proxy", "script"])
+@pytest.mark.xfail(strict=True, raises=KnownProblem, reason="the reply to PUBLISH passes a stalled disk, but the message waits behind writes")
+def test_a_crash_loses_no_message_that_waits_for_a_stalled_disk(sandbox, way):
+    heard, _ = crash_after_publishing_behind_a_write(sandbox, way, 600000000)
+    expect_known(heard, right=[b"last"], known=[])
 
 
 @pytest.mark.xfail(strict=True, raises=KnownProblem, reason="only running servers have the messages that a stalled proxy cannot take")
