@@ -22,6 +22,7 @@ LENGTH = 3
 SHAPE_OF_SEED = ("plain", "three-machines", "two-sites", "one-machine", "three-machines", "plain",
                  "plain", "three-machines", "one-machine", "one-machine", "three-machines", "two-sites")
 SETUPS = len(SHAPE_OF_SEED)
+TWO_SITES_COST = 3  # when actions are dealt, a step on two sites counts as so many
 CONDITION_CHANCE = 0.3
 MEETING_CHANCE = 0.35  # that a step is drawn from the actions that meet one of the conditions
 
@@ -86,13 +87,17 @@ def draw(seed, length=LENGTH, conditions=None):
     return sequence
 
 
+def cost_of(sequence: Sequence) -> int:
+    return len(sequence.steps) * (TWO_SITES_COST if sequence.shape == "two-sites" else 1)
+
+
 def deal(seed, conditions=None):
     """The seeds 0 to 11 share all actions between them, as do 12 to 23, and so on."""
     first = seed - seed % SETUPS
     rng, sequences = random.Random(first), [begin(first + i, conditions) for i in range(SETUPS)]
     for name in rng.sample(list(ACTIONS), len(ACTIONS)):
-        shortest = min((sequence for sequence in sequences if sequence.suits(name)), key=lambda sequence: len(sequence.steps))
-        shortest.steps.append("%s/%d" % (name, rng.randrange(100)))
+        cheapest = min((sequence for sequence in sequences if sequence.suits(name)), key=cost_of)
+        cheapest.steps.append("%s/%d" % (name, rng.randrange(100)))
     return sequences[seed - first]
 
 
