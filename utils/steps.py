@@ -115,7 +115,7 @@ BUSY_FILES = ("matrix", "laws", "applications", "compression", "differential", "
 RELEASE_FILES = ("applications", "compression", "containers", "differential", "interop", "manual", "memory", "scaling-grow",
                  "scaling-make_cluster", "search-libraries", "security", "sketches", "view-browser", "beside", "crash", "proxy-pools")
 LONG_FILES = ("laws", "matrix", "deployment", "sites", "migration", "manual-upgrade", "beside", "history-money", "proxy-outages",
-              "monitoring-alerts", "proxy-messages", "scaling-grow", "view-browser")
+              "monitoring-alerts", "proxy-messages", "scaling-grow", "view-browser", "memory-control_groups")
 
 
 def fixture_needs(path: str) -> tuple[str, ...]:
