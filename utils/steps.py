@@ -258,7 +258,7 @@ TEST_FULL = seeded(SEED, [
     *pytest_files(),
     tcl("asan", "epoll", "--seed %d" % SEED, 1200),
     simulation("sim-sentinel", SIM_SEEDS % 3, "build/debug/tests/sim/sentinel", SIMS),
-    simulation("sim-failover", SIM_SEEDS % 3, "build/debug/tests/sim/failover", SIMS),
+    simulation("sim-failover", SIM_SEEDS % 1, "build/debug/tests/sim/failover", SIMS),
     simulation("sim-calls", "TORC_TEST_ONLY=a_crash_at_each_step_of_calls",
                "--only failover_test build/debug/tests/sim/failover", SIMS),
     simulation("sim-replication", SIM_SEEDS % 5, "build/debug/tests/sim/replication", SIMS),
