@@ -2,6 +2,7 @@
 #include "ctl/apply/wanted.h"
 #include "common/conf/conf_managed.h"
 #include "common/conf/conf_words.h"
+#include "common/memory/resource.h"
 #include "common/metrics/info_text.h"
 #include "ctl/apply/certificates.h"
 #include "ctl/apply/program.h"
@@ -37,6 +38,14 @@ static void choose_names(const struct apply *a, const struct layout_process *p, 
     add_name(names, "tls-cert-file");
     add_name(names, "tls-key-file");
     add_name(names, "tls-ca-cert-file");
+}
+
+/* The record lacks a maxdisk that only a restart has put in force, and the file may have dropped it since.
+ * A first memory limit needs `apply`, so the record has that one. */
+static void add_started_maxdisk(struct slice label, struct texts *names) {
+    struct buf mark = {0};
+    if (*label_read_mark(label, resource_names(RESOURCE_DISK).mark, &mark)) add_name(names, "maxdisk");
+    buf_deinit(&mark);
 }
 
 /* A process that has loaded the included files may still have other values, such as shared ones. Returns
@@ -134,6 +143,7 @@ bool wanted_compute(struct wanted *w, struct apply *a, const struct layout_proce
     if (w->verdict.next_label.len == 0 && w->verdict.objection.len) /* the marks of its start stand in */
         buf_append_slice(&w->verdict.next_label, buf_slice(&w->verdict.label));
     label_list_names(buf_slice(&w->verdict.label), &w->hidden);
+    add_started_maxdisk(buf_slice(&w->verdict.label), &w->hidden);
     if (add_included_names(a, p, w) || deployment_option(a->d, p->kind, "include") == NULL)
         add_aof_default(a, p, &w->hidden);
     write_question(a, p, w, &question);

@@ -48,6 +48,16 @@ def test_apply_changes_it_at_run_time(sandbox):
     assert is_ready(restart(machine)) and limits(machine) == [0] * 2
 
 
+def test_apply_removes_a_maxdisk_that_only_a_restart_has_put_in_force(sandbox):
+    d, machine = start(sandbox, shards=2, memory=160 * MB)
+    edit(d, maxdisk="240mb")
+    assert is_ready(restart(machine)) and limits(machine) == [120] * 2
+    d.settings.pop("maxdisk")
+    edit(d)
+    machine.ctl("--yes", "apply")
+    assert limits(machine) == [0] * 2
+
+
 def test_a_new_shard_gets_its_share(sandbox):
     d, machine, values = deploy(sandbox, memory=42 * MB)
     edit(d, shards=3)
