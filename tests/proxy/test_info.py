@@ -107,7 +107,7 @@ TABLE = [
     ("hash_template*", combined(sum)),
     ("db[0-9]*", same_items("avg_ttl")),
     ("search_index[0-9]*", same_items("bytes")),
-    ("cmdstat_*", same_items("usec")),
+    ("cmdstat_*", same_items("usec", "slowlog_")),  # on a busy machine, any call can be slow
     ("latency_percentiles_usec_*", lambda s, name: "cmdstat_" + name.removeprefix("latency_percentiles_usec_") in s.proxy),
     # Details of one process, for which there is INFO SHARD.
     ("#tls #threads #scriptingengines monotonic_clock io_engine_reason atomicvar_api gcc_version *hz lru_clock io_thread* availability_zone site "
