@@ -13,7 +13,10 @@ def start(sandbox, limits, *options, tls=None):
     for i, server in enumerate(servers):
         options += ("--shard", "s%d" % i, server.address, "%d-%d" % (i * size, (i + 1) * size - 1))
     proxy = sandbox.proxy("--threads", THREADS, "--request-timeout", 60000, "--health-check-timeout", 60000, *options, tls=tls, start=False)
-    return proxy.start(preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, limits)), servers
+    proxy.start(preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, limits))
+    # The first thread answers while the others still open their descriptors.
+    wait_until(lambda: "Ready to accept connections" in proxy.log(), "every thread has started")
+    return proxy, servers
 
 
 @pytest.mark.parametrize("hard, engine, has_tls", [(4096, "auto", False), (320, "auto", False), (320, "epoll", False),
