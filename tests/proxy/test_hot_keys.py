@@ -410,7 +410,7 @@ def test_a_client_with_tracking_is_told_of_changes_to_a_cached_key(proxy):
 # --- switching it ---
 
 def test_it_is_off_by_default_and_can_be_switched_at_any_time(sandbox, server):
-    proxy = sandbox.proxy("--shard", "one", server.address, "0-16383", "--hot-key-min-reads", 1, start=False)
+    proxy = sandbox.proxy("--shard", "one", server.address, "0-16383", "--hot-key-min-reads", 1, "--health-check-interval", 0, start=False)
     port = add_metrics_port(sandbox, proxy)
     c = proxy.start().connect()
     pipeline(c, [("GET", "k")] * 300)
